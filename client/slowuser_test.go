@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 )
@@ -21,5 +23,33 @@ func TestALeaseEndsOnTimeAfterASlowLogHandler(t *testing.T) {
 		w.must(c, "warns", MaxHold(2*time.Second))
 		<-w.must(c, "k", Lease(3*time.Second)).Context().Done()
 		w.wantMs("the end of the lease", 2970)
+	})
+}
+
+// The hook may wait for a mutex that the program holds while it uses another lock.
+func TestTheLossOfALockIsNotToldInTheCallerOfAnother(t *testing.T) {
+	var program sync.Mutex
+	const count = 20
+	losses := make(chan struct{}, count)
+	hook := func(_ context.Context, e Event) {
+		if e.Kind == EventLoss {
+			program.Lock()
+			defer program.Unlock()
+			losses <- struct{}{}
+		}
+	}
+	c := loneCaller(t, newTCPServer(t).addr(), OnEvent(hook))
+	other, err := c.Acquire(bg, "other")
+	check(t, err)
+	for range count {
+		_, err = c.Acquire(bg, "k", MaxHold(20*time.Millisecond))
+		check(t, err)
+	}
+	soon(t, "the caller", func() {
+		for len(losses) < count {
+			program.Lock()
+			other.Expires()
+			program.Unlock()
+		}
 	})
 }

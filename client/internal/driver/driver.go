@@ -59,7 +59,21 @@ func New(m *machine.Machine, settings Settings) *Driver {
 func (d *Driver) Lock() *machine.Machine {
 	d.mu.Lock()
 	d.machine.SetTime(d.now())
+	if d.machine.Deadline() <= d.machine.Now() {
+		d.runTimers()
+	}
 	return d.machine
+}
+
+// runTimers is a step of its own. Its hooks get goroutines, because whoever has come first has nothing to do with
+// them: that may be the writer, or a caller that holds a mutex which a hook needs.
+func (d *Driver) runTimers() {
+	d.settle(false)
+	for _, f := range d.due.funcs {
+		go f()
+	}
+	d.due.wake()
+	d.due = afterwards{}
 }
 
 func (d *Driver) now() machine.Time { return machine.Start + time.Since(d.start) }
@@ -135,6 +149,10 @@ func (a afterwards) run() {
 	for _, f := range a.funcs {
 		f()
 	}
+	a.wake()
+}
+
+func (a afterwards) wake() {
 	for w := a.first; w != nil; {
 		next := w.next
 		w.next = nil
