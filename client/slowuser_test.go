@@ -53,3 +53,20 @@ func TestTheLossOfALockIsNotToldInTheCallerOfAnother(t *testing.T) {
 		}
 	})
 }
+
+func TestNoCallWaitsForTheHookOfAnotherLock(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", newNode().handle)
+		c := w.client("n0:5625", OnEvent(func(_ context.Context, e Event) {
+			if e.Kind == EventHold {
+				time.Sleep(500 * time.Millisecond)
+			}
+		}))
+		w.must(c, "k")
+		time.AfterFunc(100*time.Millisecond, func() { _ = c.Close() })
+		_, err := c.Acquire(bg, "k")
+		wantErr(t, err, ErrClosed, MayHaveHappened)
+		w.wantMs("the end of the call", 100)
+		time.Sleep(time.Second)
+	})
+}

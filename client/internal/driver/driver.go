@@ -90,7 +90,7 @@ func (d *Driver) TimeOf(t machine.Time) time.Time {
 	return now.Add(t - machine.Start - now.Sub(d.start))
 }
 
-// Later has f run when the machine is unlocked, before the callers of this step go on. It is for [Settings.Handle].
+// Later has f run when the machine is unlocked. It is for [Settings.Handle].
 func (d *Driver) Later(f func()) { d.due.funcs = append(d.due.funcs, f) }
 
 // settle does the effects of a step. With mayWrite, it may return a socket whose writer the caller has become.
@@ -146,10 +146,20 @@ func (a *afterwards) add(w *waiter) {
 func (a afterwards) isEmpty() bool { return a.first == nil && a.funcs == nil }
 
 func (a afterwards) run() {
+	a.wake()
+	a.runFuncs()
+}
+
+// runAfterRead lets the hook hear of a loss before the release that has shown it returns.
+func (a afterwards) runAfterRead() {
+	a.runFuncs()
+	a.wake()
+}
+
+func (a afterwards) runFuncs() {
 	for _, f := range a.funcs {
 		f()
 	}
-	a.wake()
 }
 
 func (a afterwards) wake() {

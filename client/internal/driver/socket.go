@@ -110,7 +110,7 @@ func (s *socket) readAll() {
 	for {
 		err := s.read()
 		isLent := s.loan.offer(s)
-		s.d.unlock().run()
+		s.d.unlock().runAfterRead()
 		if err != nil || s.ctx.Err() != nil {
 			return
 		}
