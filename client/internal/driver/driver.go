@@ -104,8 +104,9 @@ func (d *Driver) settle(mayWrite bool) (own *socket) {
 			s := d.socketOf(e.Conn)
 			if mayWrite && own == nil && s.takeOwnWrite() {
 				own = s
+			} else {
+				s.findWriter()
 			}
-			s.findWriter()
 		case machine.Prepare:
 			d.socketOf(e.Conn).prepare()
 		case machine.Dial:

@@ -150,14 +150,14 @@ func (s *socket) takeOwnWrite() bool {
 	return true
 }
 
-// findWriter wakes the goroutine, unless there is a writer.
+// findWriter wakes the goroutine, unless there is a writer. No caller will read the answers, so it ends a loan.
 func (s *socket) findWriter() {
+	s.loan.recall()
 	if s.hasWriter {
 		return
 	}
 	s.hasWriter = true
 	s.wakeWriter <- struct{}{}
-	s.loan.recall()
 }
 
 func (s *socket) halfClose() {
