@@ -28,7 +28,7 @@ type Driver struct {
 	start    time.Time // the machine's Start
 	waiters  sync.Pool
 
-	// mu guards the machine, the sockets and the fields below. No I/O on a connection happens under it.
+	// mu guards the machine, the sockets and the fields below. Nobody reads or writes a connection under it.
 	mu      sync.Mutex
 	machine *machine.Machine
 	timer   *time.Timer

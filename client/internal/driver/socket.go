@@ -87,7 +87,7 @@ func (s *socket) opened(nc net.Conn, err error) bool {
 	if nc.RemoteAddr() != nil {
 		peer = nc.RemoteAddr().String()
 	}
-	if !s.conn.Opened(peer) {
+	if !s.conn.Opened(peer, transport.IsSecure(nc)) {
 		transport.Reset(nc)
 		return false
 	}

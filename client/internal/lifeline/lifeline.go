@@ -160,7 +160,7 @@ func (l *lifeline) connect(plan *machine.Plan, target string, tie []byte, limit 
 		return nil, l.ctx.Err()
 	}
 	n := &conn{line: l, nc: nc}
-	return n, n.greet(plan.SecretFor(l.isListed), tie, deadline)
+	return n, n.greet(plan.SecretFor(l.isListed, transport.IsSecure(nc)), tie, deadline)
 }
 
 func (l *lifeline) disconnect() {

@@ -21,6 +21,7 @@ type Conn struct {
 	endpoint *endpoint
 	state    connState
 	peer     Address // the other end
+	isSecure bool    // it has TLS
 	dial     dial
 	hello    hello
 	silence  silence

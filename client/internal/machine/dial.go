@@ -14,14 +14,14 @@ type Plan struct {
 	// Targets has one host:port or more.
 	Targets []string
 	Secret  string
-	// TLS belongs to the driver. It is nil for connections without TLS.
+	// TLS belongs to the driver.
 	TLS any
 }
 
 // SecretFor returns the secret to send. Without TLS, anybody on the way can forge a redirect. So the secret then goes
 // only to addresses that the user has given (SPEC.md 13.9).
-func (p *Plan) SecretFor(isListed bool) string {
-	if isListed || p.TLS != nil {
+func (p *Plan) SecretFor(isListed, isSecure bool) string {
+	if isListed || isSecure {
 		return p.Secret
 	}
 	return ""
@@ -106,11 +106,12 @@ func (d *dial) onTimer() {
 
 // Opened is the answer to a [Dial] that has succeeded. peer is the address of the other end, or "". If the
 // result is false, the machine has given the dial up, and the driver resets the connection.
-func (n *Conn) Opened(peer string) bool {
+func (n *Conn) Opened(peer string, isSecure bool) bool {
 	if n.state == connDead {
 		return false
 	}
 	n.state = connGreeting
+	n.isSecure = isSecure
 	n.peer, _ = ParseAddress(peer) // the zero Address is the same as no other, and no loopback address
 	n.endpoint.conn = n
 	n.silence.start()

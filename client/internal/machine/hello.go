@@ -47,7 +47,7 @@ func (n *Conn) speaks(needs profiles) bool { return n.hello.profiles&needs == ne
 
 func (h *hello) send() {
 	n := h.conn
-	secret := n.Plan().SecretFor(n.IsListed())
+	secret := n.Plan().SecretFor(n.IsListed(), n.isSecure)
 	h.isPending = true
 	n.out = protocol.AppendHello(n.out, []byte(n.m.settings.Name), []byte(secret))
 	n.sent(n.m.newRequest(protocol.OpHello, protocol.Version, h))

@@ -26,7 +26,7 @@ func (p *pool) follow(n *Conn, to string) (*endpoint, error) {
 	n.endpoint.home.isSpare = true
 	n.endpoint.home.ceases()
 	target, err := p.targetOf(n, to)
-	p.lastRedirect = redirect{sender: n.Address().Text, to: to, isSecure: n.Plan().TLS != nil, target: target, refusal: err}
+	p.lastRedirect = redirect{sender: n.Address().Text, to: to, isSecure: n.isSecure, target: target, refusal: err}
 	if err != nil {
 		p.m.log(slog.LevelWarn, "stile: redirect refused", "from", n.Address().Text, "to", to, "reason", err)
 		return nil, err

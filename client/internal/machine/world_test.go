@@ -238,7 +238,7 @@ func (c *client) dial(n *Conn) {
 	}
 	x := &wire{client: c, conn: n, node: node, name: fmt.Sprintf("%s-%s#%d", c.name, node.addr[:2], len(c.w.wires))}
 	n.Socket = x
-	if n.Opened("") {
+	if n.Opened("", false) {
 		c.w.wires = append(c.w.wires, x)
 	}
 }

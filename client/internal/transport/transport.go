@@ -109,15 +109,10 @@ func (p *Planner) targets(ctx context.Context, address machine.Address) ([]strin
 // Dial connects to one target of a plan, with the handshake of TLS if the plan has that.
 func Dial(ctx context.Context, dial DialFunc, plan *machine.Plan, target string) (net.Conn, error) {
 	nc, err := dial(ctx, "tcp", target)
-	if err != nil {
-		return nil, err
+	if err != nil || plan.TLS == nil {
+		return nc, err
 	}
-	cfg, needsHandshake := plan.TLS.(*tls.Config)
-	if !needsHandshake {
-		plan.TLS = ownTLS(nc)
-		return nc, nil
-	}
-	secure := tls.Client(nc, cfg)
+	secure := tls.Client(nc, plan.TLS.(*tls.Config))
 	err = secure.HandshakeContext(ctx)
 	if err != nil {
 		Reset(nc)
@@ -126,13 +121,10 @@ func Dial(ctx context.Context, dial DialFunc, plan *machine.Plan, target string)
 	return secure, nil
 }
 
-// ownTLS is not nil if a user's Dialer has brought TLS, which protects the secret as well.
-func ownTLS(nc net.Conn) any {
-	secure, isTLS := nc.(*tls.Conn)
-	if isTLS {
-		return secure
-	}
-	return nil
+// IsSecure reports whether nc has TLS, which a user's Dialer may have brought too.
+func IsSecure(nc net.Conn) bool {
+	_, isTLS := nc.(*tls.Conn)
+	return isTLS
 }
 
 // Carrier returns the connection under TLS, or nc itself.
