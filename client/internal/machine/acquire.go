@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// MaxCalls limits the calls that wait in one client, and with them its connections (SPEC.md 13.16).
-	MaxCalls = 100_000
+	// maxCalls limits the calls that wait in one client, and with them its connections (SPEC.md 13.16).
+	maxCalls = 100_000
 	// answerGrace is added to a limit on waiting, for the way of the answer (SPEC.md 13.6).
 	answerGrace = 200 * time.Millisecond
 	// ignoredAfter is the least time that a skipping block gives a node that answers only pings (SPEC.md 13.7).
@@ -101,7 +101,7 @@ func (m *Machine) newAcquire(call *Call, key string, options *Options, q *query)
 	switch {
 	case m.isClosed():
 		refusal = ErrClosed
-	case m.acquires.all.len >= MaxCalls:
+	case m.acquires.all.len >= maxCalls:
 		refusal = ErrTooManyCalls
 	}
 	if refusal != nil {

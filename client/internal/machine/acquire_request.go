@@ -11,6 +11,10 @@ import (
 // maxRestarts limits the fresh nonces of a call whose server never lets it get anywhere.
 const maxRestarts = 10
 
+// MaxHeld is longer than a node holds a request by default, while it does not know the active node
+// (SPEC.md 12.3). So a request that was unanswered for longer stood in the queue.
+const MaxHeld = 3 * time.Second
+
 // history is what the earlier requests of an acquire have left.
 type history struct {
 	restarts int
@@ -327,7 +331,3 @@ func (x abandoned) answered(r *request, ans *answer) {
 }
 
 func (abandoned) dropped(*request, error) {}
-
-// MaxHeld is longer than a node holds a request by default, while it does not know the active node
-// (SPEC.md 12.3). So a request that was unanswered for longer stood in the queue.
-const MaxHeld = 3 * time.Second

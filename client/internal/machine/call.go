@@ -9,8 +9,8 @@ type Call struct {
 
 	operation operation // nil unless the call is under way
 	failure   *Failure  // nil after a success
-	// then is set for a call that the machine makes itself, and runs in place of the effect. It should only
-	// take note, because it runs in the middle of the operation that has ended.
+	// then is set for a call that the machine makes itself, and runs in place of the effect. It runs in the
+	// middle of the operation that has ended, so it leaves further acquires to a timer.
 	then func()
 
 	acquire *acquire   // is kept for the next use of the Call

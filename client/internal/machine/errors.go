@@ -115,16 +115,16 @@ func isUnauthorized(err error) bool {
 	return found && r.code == protocol.CodeUnauthorized
 }
 
-// MaxShown is how many bytes of a server's text an error shows.
-const MaxShown = 256
+// maxShown is how many bytes of a server's text an error shows.
+const maxShown = 256
 
 // Shown returns a server's text for people. It cuts a long text, and escapes what is not UTF-8 or could
 // move a cursor.
 func Shown(text string) string {
-	isCut := len(text) > MaxShown
+	isCut := len(text) > maxShown
 	if isCut {
-		end := MaxShown
-		for end > MaxShown-utf8.UTFMax && !utf8.RuneStart(text[end]) {
+		end := maxShown
+		for end > maxShown-utf8.UTFMax && !utf8.RuneStart(text[end]) {
 			end--
 		}
 		text = text[:end]

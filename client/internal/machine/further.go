@@ -10,8 +10,8 @@ import (
 // inside the client instead, waiters could fill a connection while the holders that they wait for can't ask
 // for a second key, and correctly ordered locks would deadlock.
 
-// RetireFurtherAfter is how long a further connection stays after its last answer.
-const RetireFurtherAfter = 10 * time.Second
+// retireFurtherAfter is how long a further connection stays after its last answer.
+const retireFurtherAfter = 10 * time.Second
 
 // isFurther reports whether the endpoint is that of a further connection, and ends with it.
 func (e *endpoint) isFurther() bool { return e.home != e }
@@ -38,7 +38,7 @@ func (m *Machine) offerRoom() {
 
 // openFurther opens as many further connections to home's address as the waiting calls need.
 func (p *pool) openFurther(home *endpoint) {
-	for opening := p.furtherOpening(); opening*MaxWaiting < p.m.acquires.awaitingRoom.len; opening++ {
+	for opening := p.furtherOpening(); opening*maxWaiting < p.m.acquires.awaitingRoom.len; opening++ {
 		e := newEndpoint(p.m, home.address, home.isListed)
 		e.home = home
 		e.restUntil = home.widenAt
@@ -81,7 +81,7 @@ func (e *endpoint) furtherFailed(err error) {
 }
 
 func (e *endpoint) closeWhenIdle() {
-	idleAt := e.conn.silence.heardAt + RetireFurtherAfter
+	idleAt := e.conn.silence.heardAt + retireFurtherAfter
 	if e.m.now < idleAt || e.conn.Pending() > 0 {
 		e.m.timers.set(&e.retireTimer, onTimer(e.closeWhenIdle), max(idleAt, e.m.now+time.Second))
 		return

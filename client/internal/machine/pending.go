@@ -7,7 +7,7 @@ import "github.com/stile-lock/stile/protocol"
 const (
 	MaxPending  = 1000
 	maxBarriers = 950
-	MaxWaiting  = 900
+	maxWaiting  = 900
 )
 
 // request is one line that was sent and is not yet answered.
@@ -78,7 +78,7 @@ type queue struct {
 }
 
 // hasRoom reports whether another acquire may be sent.
-func (p *pending) hasRoom() bool { return p.all.len < MaxWaiting }
+func (p *pending) hasRoom() bool { return p.all.len < maxWaiting }
 
 // oldestPending returns the request that an answer for op and key belongs to, or nil.
 func (n *Conn) oldestPending(op protocol.Op, key []byte) *request {

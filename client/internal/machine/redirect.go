@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// MaxUnlisted limits how many addresses redirects can make a client dial.
-	MaxUnlisted = 16
+	// maxUnlisted limits how many addresses redirects can make a client dial.
+	maxUnlisted = 16
 	// retireAfter is how long such an address stays after it has ceased to serve (SPEC.md 13.8).
 	retireAfter = 30 * time.Second
 )
@@ -56,7 +56,7 @@ func (p *pool) targetOf(n *Conn, to string) (*endpoint, error) {
 	case p.m.settings.OnlyListed:
 		return nil, errors.New("it is not among the addresses that the client was given")
 	case !p.makeRoomForUnlisted():
-		return nil, fmt.Errorf("%d addresses that the client was not given are in use already", MaxUnlisted)
+		return nil, fmt.Errorf("%d addresses that the client was not given are in use already", maxUnlisted)
 	}
 	added := p.add(address, false)
 	added.ceases()
@@ -96,11 +96,11 @@ func (p *pool) makeRoomForUnlisted() bool {
 			oldest = e
 		}
 	}
-	if count == MaxUnlisted && oldest != nil {
+	if count == maxUnlisted && oldest != nil {
 		oldest.retire()
 		count--
 	}
-	return count < MaxUnlisted
+	return count < maxUnlisted
 }
 
 func (e *endpoint) serves() {

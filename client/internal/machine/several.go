@@ -58,7 +58,7 @@ func (s *several) newCurrent() *Call {
 // returns nil if the tries can't go out together and keep the order of the client's calls.
 func (s *several) connForTries() *Conn {
 	m := s.m
-	if len(s.keys) < 2 || m.isClosed() || m.acquires.all.len+len(s.keys) > MaxCalls {
+	if len(s.keys) < 2 || m.isClosed() || m.acquires.all.len+len(s.keys) > maxCalls {
 		return nil
 	}
 	var released *Conn
@@ -91,7 +91,7 @@ func (s *several) connForTries() *Conn {
 
 func (s *several) suits(n *Conn) bool {
 	like := acquire{Options: s.options}
-	if !n.isUsable() || !n.speaks(profileResume) || !like.canUse(n) || n.Pending()+len(s.keys) > MaxWaiting {
+	if !n.isUsable() || !n.speaks(profileResume) || !like.canUse(n) || n.Pending()+len(s.keys) > maxWaiting {
 		return false
 	}
 	return !slices.ContainsFunc(s.keys, func(key string) bool { return s.m.lines.of[key].acquiresOn(n) != nil })
