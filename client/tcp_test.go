@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 // tcpServer grants and confirms everything but the key "busy", for which it has no answer.
 type tcpServer struct {
 	listener net.Listener
+	pings    atomic.Int64
 
 	mu         sync.Mutex
 	conns      []net.Conn
@@ -65,6 +67,9 @@ func (s *tcpServer) serve(nc net.Conn) {
 func (s *tcpServer) answer(line []byte) []byte {
 	var r protocol.Request
 	protocol.ParseRequest(line, &r)
+	if r.Op == opP {
+		s.pings.Add(1)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -144,8 +149,10 @@ func TestACallerThatReadsCanBeEnded(t *testing.T) {
 		context.Canceled: func(_ *Client, cancel func()) { cancel() },
 		ErrClosed:        func(c *Client, _ func()) { _ = c.Close() },
 	} {
+		pinged := 0
 		for range 5 {
-			c := loneCaller(t, newTCPServer(t).addr())
+			s := newTCPServer(t)
+			c := loneCaller(t, s.addr())
 			ctx, cancel := context.WithCancel(bg)
 			time.AfterFunc(time.Millisecond, func() { end(c, cancel) })
 			soon(t, "the acquire", func() {
@@ -155,6 +162,12 @@ func TestACallerThatReadsCanBeEnded(t *testing.T) {
 				}
 			})
 			cancel()
+			if s.pings.Load() > 0 {
+				pinged++
+			}
+		}
+		if pinged > 2 { // one may be due to a stall of the machine
+			t.Errorf("%d of 5 acquires have ended with %v only after a ping", pinged, want)
 		}
 	}
 }
