@@ -7,7 +7,7 @@ with locks.lock("orders/42", wait=5) as lock:
     store.write(order, fence=lock.token)
 """
 
-from . import fence
+from . import _python_version, fence  # noqa: F401 (the check must come before the imports that would fail)
 from ._aio import AsyncClient, AsyncLock, AsyncLockSet
 from ._base import Detached
 from ._client import Client, Lock, LockSet
