@@ -156,6 +156,9 @@ type Error struct {
 	By      string
 	HeldFor time.Duration
 	Waiting int
+
+	// lostLease is in the message and not in Err, which programs may compare with ErrLeaseLost.
+	lostLease time.Duration
 }
 
 // AddrError is one server's part in an [Error].
@@ -180,6 +183,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(": ")
 	b.WriteString(e.Err.Error())
+	if e.lostLease > 0 {
+		fmt.Fprintf(&b, " (the lease was %v)", e.lostLease)
+	}
 	if e.Held {
 		b.WriteString(": " + protocol.Holding{By: e.By, HeldFor: e.HeldFor, Waiting: e.Waiting}.String())
 	}
@@ -242,6 +248,7 @@ func newServerError(a *protocol.Answer) error {
 
 func newError(f *machine.Failure) error {
 	e := &Error{Op: f.Op, Key: f.Key, Outcome: Outcome(f.Outcome), Err: f.Reason, Unserved: f.Unserved, Addrs: addrErrorsOf(f.Addrs)}
+	e.lostLease = f.LostLease
 	if f.Holding != nil {
 		e.Held = true
 		e.By = f.Holding.By

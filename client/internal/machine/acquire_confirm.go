@@ -27,6 +27,9 @@ func (a *acquire) granted(r *request, ans *answer) {
 	g.keepCap = a.keepCap
 	g.setLease(ans.Lease, start)
 	g.enter(a.line)
+	if !a.IsProbe {
+		m.warnIfShortened(a.key, a.Lease, ans.Lease, a.began)
+	}
 
 	left := g.expires - m.now
 	// The grant for a repeated nonce tells what is left of a lease that may be mostly over.

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 	"time"
@@ -134,7 +135,7 @@ func (n *Conn) Received(lines *protocol.Lines) {
 			n.m.offerRoom()
 			return
 		case protocol.ParseAnswer(line, &ans.Answer) != nil:
-			n.violated("a line that is no answer")
+			n.malformed(line)
 		default:
 			ans.line = line
 			n.answered(ans)
@@ -186,6 +187,15 @@ func (n *Conn) misfit(r *request, ans *answer) string {
 		}
 	}
 	return ""
+}
+
+// malformed names the usual cause of a line that is no answer, which is the wrong port (SPEC.md 13.33).
+func (n *Conn) malformed(line []byte) {
+	if bytes.HasPrefix(line, []byte("HTTP/")) {
+		n.warnAndReset(errSpeaksHTTP)
+		return
+	}
+	n.violated("a line that is no answer")
 }
 
 func (n *Conn) violated(what string) {

@@ -313,6 +313,7 @@ func (d *delivery) end(reason error, outcome Outcome) {
 		d.failure.Addrs = m.Addrs()
 	}
 	if reason != nil && d.grant != nil {
+		d.failure.LostLease = d.grant.lostLease(reason)
 		d.reportFailedRelease()
 	}
 	for _, s := range d.secondTries {

@@ -48,6 +48,7 @@
 //
 //   - grant.go: a lock from its grant to its end, and the grants that the client knows
 //   - lease.go: the count of a lease, and the limit on holding (13.11, 13.28)
+//   - shortened.go: the warning of a lease that is shorter than the user asked for (13.33)
 //   - keep.go: one keep on its way (13.11)
 //   - renewal.go: renewal in the background, and the check after a lost connection (13.18, 13.32)
 //   - release.go: the call that releases a lock, and its result (13.12, 13.28)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -37,6 +38,8 @@ var (
 	errNoKeep   = fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported)
 )
 
+var errSpeaksHTTP = errors.New("reset: the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default")
+
 // notHeld is a kind of ErrNotHeld.
 type notHeld struct{ text string }
 
@@ -68,6 +71,8 @@ type Failure struct {
 	Unserved bool
 	Addrs    []AddrError
 	Holding  *protocol.Holding // nil unless the server has told of the holder
+	// LostLease is the length of the lease, if that has run out.
+	LostLease time.Duration
 
 	err error // the result of Settings.NewError
 }

@@ -303,6 +303,7 @@ func (k *keep) extended(r *request, ans *answer) {
 	g.origin = r.conn
 	if k.setsAsked {
 		g.asked = k.lease
+		k.m.warnIfShortened(g.key, k.lease, ans.Lease, r.sent)
 	}
 	if k.hasStray && k.lease == 0 {
 		g.keepCap = capped(ans.Lease, g.keepCap) // only the answer tells what such a copy asks for
@@ -352,7 +353,7 @@ func (k *keep) end(reason error, outcome Outcome) {
 }
 
 func (k *keep) failure(reason error, outcome Outcome) *Failure {
-	return &Failure{Op: "keep", Key: k.grant.key, Outcome: outcome, Reason: reason}
+	return &Failure{Op: "keep", Key: k.grant.key, Outcome: outcome, Reason: reason, LostLease: k.grant.lostLease(reason)}
 }
 
 // finish passes the turn on.

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -77,6 +78,15 @@ func (g *Grant) check() {
 	if g.isResumed() {
 		g.claim.check()
 	}
+}
+
+// lostLease returns the length of the lease if its end is the reason of a failure, and otherwise 0 (SPEC.md 13.33).
+func (g *Grant) lostLease(reason error) time.Duration {
+	hasRunOut := g.m.now >= g.Expires() && !g.isRevoked && !g.isUnconfirmed
+	if !hasRunOut || !errors.Is(reason, ErrLeaseLost) {
+		return 0
+	}
+	return capped(g.lease, g.keepCap)
 }
 
 // holdEnds returns when the lock reaches its MaxHold (SPEC.md 13.28).

@@ -51,7 +51,8 @@ type Machine struct {
 	grants      grants
 	keeps       list[keep] // those that have their turn
 	deliveries  deliveries
-	outstanding int // how many grants are
+	outstanding int             // how many grants are
+	shortened   []time.Duration // the leases of which warnIfShortened has warned
 	closing     closing
 }
 

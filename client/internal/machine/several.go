@@ -223,7 +223,7 @@ func (s *several) conclude(failure *Failure) {
 		g.several = nil
 		g.check()
 		if g.cause != nil {
-			failure = &Failure{Op: "acquire", Key: g.key, Outcome: MayHaveHappened, Reason: g.cause}
+			failure = &Failure{Op: "acquire", Key: g.key, Outcome: MayHaveHappened, Reason: g.cause, LostLease: g.lostLease(g.cause)}
 		}
 	}
 	if failure != nil {

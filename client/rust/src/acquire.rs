@@ -61,6 +61,7 @@ impl<C> Acquire<C> {
             awaits_node: false,
             observed: true,
             is_claim: false,
+            is_probe: false,
             purpose: Purpose::Lock,
         };
         Self { client, key: key.into(), value: Arc::default(), options, kind: PhantomData }

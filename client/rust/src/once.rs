@@ -349,6 +349,7 @@ async fn check_max_lease(lock: &Lock, period: Duration, is_shared: bool) -> Resu
     let request = |key: String| {
         let mut request = client.acquire(key).lease(period);
         request.options.observed = false;
+        request.options.is_probe = true;
         request
     };
     let probe = match request(format!("{prefix}{suffix}")).shared().await {

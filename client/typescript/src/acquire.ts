@@ -5,6 +5,7 @@ import { NoActiveError, NotGrantedError, type StileError } from "./errors.js";
 import { AwaitableDelivery } from "./fast.js";
 import { Delivery, Grant, type Notify, refused } from "./held.js";
 import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
+import { withLength } from "./lengths.js";
 import { type Caller, Order } from "./order.js";
 import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./search.js";
 import { Timer } from "./timers.js";
@@ -52,11 +53,14 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	only: Conn | undefined;
 	/** Set for a try that waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
 	awaitsNode = false;
+	/** Set if the lease is the client's own question for the longest one. */
+	isProbe = false;
 	/** The connection that has answered the call, or else the one that was asked last. */
 	askedOn: Conn | undefined;
 	/** Set if the call has failed while a server may have its nonce. */
 	cancel: AwaitableDelivery | undefined;
 
+	private began = 0;
 	private deadline = Number.POSITIVE_INFINITY;
 	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
 	private isExtended = false;
@@ -106,6 +110,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	override start(now: number): void {
 		this.machine.orders.set(this.key, this.order);
 		this.order.calls++;
+		this.began = now;
 		this.waitsSince = now;
 		this.machine.waitBegan((this.partOf ?? this).waitsSince);
 		if (this.waitMs) {
@@ -453,6 +458,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private granted(request: Request, answer: wire.Answer, now: number): void {
 		const { conn } = request;
 		const grant = new Grant(this.machine, conn, this.key, answer.token, answer.leaseMs);
+		if (!this.isProbe) {
+			this.machine.shortened.check(this.key, this.leaseMs, answer.leaseMs, now - this.began);
+		}
 		if (this.doubted) {
 			// A server may still read those keeps (SPEC.md 13.11).
 			for (const earlier of this.doubted.filter(({ token }) => token === grant.token)) {
@@ -484,7 +492,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	}
 
 	private noLeaseLeft(): StileError {
-		return new NotGrantedError(`${this.name}: each lease had ended when its grant arrived`, false, true);
+		const text = `${this.name}: each lease had ended when its grant arrived`;
+		return new NotGrantedError(this.leaseMs ? withLength(text, this.leaseMs) : text, false, true);
 	}
 
 	/** Handles the answer to the keep that confirms a late grant. */

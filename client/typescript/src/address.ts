@@ -33,12 +33,24 @@ export class Address {
 
 /** Parses the addresses that a user gives. Here, unlike in a redirect, the port may be left out. */
 export function parseAddresses(addresses: string | readonly string[]): Address[] {
-	const listed = (typeof addresses === "string" ? addresses.split(",") : (addresses ?? [])).map((address) => address.trim());
+	const listed = listOf(addresses ?? []).map((address) => address.trim());
 	const parsed = listed.filter((address) => address !== "").map((address) => Address.parse(withPort(address)));
 	if (parsed.length === 0) {
 		throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
 	}
 	return parsed;
+}
+
+/** A caller without types may pass anything. The error shows none of it, because an object of options may have a secret. */
+function listOf(addresses: string | readonly string[]): readonly string[] {
+	const listed = typeof addresses === "string" ? addresses.split(",") : addresses;
+	if (!Array.isArray(listed) || listed.some((address) => typeof address !== "string")) {
+		throw new TypeError(
+			'the first argument must be the addresses, as a string or an array of strings, like connect("lock1:5625,lock2:5625"): ' +
+				"the options are the second argument",
+		);
+	}
+	return listed;
 }
 
 function withPort(text: string): string {

@@ -2,6 +2,7 @@
 import type { Conn, Request } from "./conn.js";
 import { LeaseLostError } from "./errors.js";
 import { CLOSED, type ClaimRecord, type Delivery, Grant } from "./held.js";
+import { withLength } from "./lengths.js";
 import * as wire from "./wire.js";
 
 const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token
@@ -42,13 +43,13 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	override check(now: number): boolean {
 		super.check(now);
 		if (!this.claim.check(now)) {
-			this.lose(CLAIM_LOST);
+			this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
 		}
 		return this.held;
 	}
 
 	private claimLost(): void {
-		this.lose(CLAIM_LOST);
+		this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
 		this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
 	}
 
@@ -60,7 +61,7 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	/** The claim outlasts the release, because the next caller could renew the lock until then. */
 	override release(delivery: Delivery, now: number): void {
 		if (!this.claim.check(now)) {
-			this.lose(CLAIM_LOST);
+			this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
 			this.machine.unreleased.delete(this);
 			delivery.end(new LeaseLostError(`${this.name} was lost: ${this.why}`));
 			return;

@@ -262,7 +262,7 @@ export class Conn {
 		}
 		for (const line of this.lines.feed(data)) {
 			const answer = wire.parseAnswer(line);
-			const wrong = answer ? this.take(answer, now) : `the server sent "${wire.show(line)}", which is malformed`;
+			const wrong = answer ? this.take(answer, now) : whyMalformed(line);
 			if (wrong) {
 				this.reset(wrong, now);
 			}
@@ -372,4 +372,12 @@ export class Conn {
 		}
 		return this.unanswered.size ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
 	}
+}
+
+/** The usual cause is the wrong port (SPEC.md 13.33). */
+function whyMalformed(line: string): string {
+	if (line.startsWith("HTTP/")) {
+		return "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default";
+	}
+	return `the server sent "${wire.show(line)}", which is malformed`;
 }

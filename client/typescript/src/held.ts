@@ -12,6 +12,7 @@ import {
 	UndeliveredError,
 	UnsupportedError,
 } from "./errors.js";
+import { type ShortenedLeases, withLength } from "./lengths.js";
 import { type Pool, Turns } from "./pool.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
@@ -49,6 +50,7 @@ export interface HeldHost {
 	readonly keeps: Set<Keep>;
 	readonly closed: boolean;
 	readonly troubles: number;
+	readonly shortened: ShortenedLeases;
 	log(level: Level, message: string): void;
 	forget(token: string): void;
 	untie(grant: Grant, now: number): void;
@@ -253,7 +255,7 @@ export class Grant {
 			this.loseUntilRelease(why);
 		}
 		if (now >= this.expires) {
-			this.lose("its lease ended before it was renewed");
+			this.lose(withLength("its lease ended before it was renewed", this.length));
 		}
 		return this.held;
 	}
@@ -679,6 +681,7 @@ export class Keep extends Call implements Owner {
 	 */
 	onlyVerifies = false;
 	private leaseMs: number;
+	private readonly askedMs: number; // by the user; 0 for a renewal
 	private request: Request | undefined;
 	private answerLost = false;
 	private isWhoRefused = false; // a server has listed the profile value, and lacks W
@@ -697,6 +700,7 @@ export class Keep extends Call implements Owner {
 	) {
 		super(grant.machine, notify);
 		this.leaseMs = leaseMs || Math.max(1, grant.leaseMs);
+		this.askedMs = leaseMs;
 	}
 
 	/** Whether a server may have renewed the lease, or may do so yet. */
@@ -783,6 +787,9 @@ export class Keep extends Call implements Owner {
 		} else if (this.onlyVerifies && answer.op === request.op) {
 			this.verified(request, answer, now);
 		} else if (answer.op === "K") {
+			if (!this.isLast) {
+				this.machine.shortened.check(this.grant.key, this.askedMs, answer.leaseMs, now - request.sent);
+			}
 			this.grant.noteCap(request.sent, answer.leaseMs, this.leaseMs);
 			if (this.grant.kept(request, answer.leaseMs, now)) {
 				this.finish(now);

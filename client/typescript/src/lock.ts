@@ -8,6 +8,7 @@ import { FastRelease } from "./fast.js";
 import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep, type Notify } from "./held.js";
 import { checkResult } from "./lazy.js";
+import { withLength } from "./lengths.js";
 import { toLease, toValue } from "./options.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
@@ -36,7 +37,8 @@ class Loss {
 	}
 
 	tell(grant: Grant): void {
-		this.reason = new LeaseLostError(`${grant.name} was lost: ${grant.why || "its lease is about to end"}`);
+		const why = grant.why || withLength("its lease is about to end", grant.leaseMs);
+		this.reason = new LeaseLostError(`${grant.name} was lost: ${why}`);
 		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);
 	}

@@ -13,6 +13,7 @@ import { ClosedError, TooManyCallsError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { FastReleases } from "./fast.js";
 import type { Delivery, Grant, Keep } from "./held.js";
+import { ShortenedLeases } from "./lengths.js";
 import type { Lifelines } from "./lifeline.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
@@ -76,6 +77,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
 	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
+	readonly shortened = new ShortenedLeases((message) => this.log("warn", message));
 
 	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
 	private past = new Set<string>();

@@ -12,6 +12,7 @@ from ._conn import Conn, Owner, Request
 from ._errors import NotGranted, StileError
 from ._held import Delivery, Grant, GrantHost
 from ._holding import Holding, parse_holding
+from ._lengths import with_length
 from ._line import Line, Place
 from ._route import GOOD, HELD_BY_SERVER, NOT_SERVING, RETRY_FOR, Routed, RouteHost
 from ._second_try import SecondTry
@@ -56,9 +57,11 @@ class Acquire(Routed):
     moves_cursor = True
     _line: Line
     _place: Place
+    _began: float
     part_of: Call | None = None  # the call of the user, if that takes several acquires
     _first: Conn | None = None
     until_served = False  # it tries once, and waits for a node beyond the 200 ms (SPEC.md 13.7)
+    is_probe = False
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
     _second_try: SecondTry | None = None
@@ -122,6 +125,7 @@ class Acquire(Routed):
         machine = self.machine
         self._line = machine.lines.get(self.key) or machine.lines.setdefault(self.key, Line(self.key, machine.nonce))
         self._place = self._line.join(self.route)
+        self._began = now
         if not self._leads:
             self.waits_since = now
             machine.wait_began((self.part_of or self).waits_since)
@@ -405,6 +409,8 @@ class Acquire(Routed):
         conn = request.conn
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
+        if self.lease_ms and not self.is_probe:
+            self.machine.shortened.check(self.key, self.lease_ms, answer.lease_ms, now - self._began)
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
                 grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
@@ -427,7 +433,8 @@ class Acquire(Routed):
         return self.lease_ms or max(1, round(grant.lease * 1000))
 
     def _no_lease_left(self) -> StileError:
-        return NotGranted(f"{self._name}: each lease had ended when its grant arrived")
+        text = f"{self._name}: each lease had ended when its grant arrived"
+        return NotGranted(with_length(text, self.lease_ms / 1000) if self.lease_ms else text)
 
     def confirmed(self, request: Request, answer: wire.Answer, now: float) -> None:
         """Handles the answer to the keep that confirms a late grant."""
@@ -621,6 +628,12 @@ class Acquire(Routed):
                 self._line.advance(now)
             else:
                 del self.machine.lines[self.key]
+
+
+class Probe(Acquire):
+    """Asks for a lease only to learn the servers' longest one."""
+
+    is_probe = True
 
 
 class Confirming(Owner):

@@ -18,6 +18,8 @@ RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
 GREET_AFTER = 3.0  # a node may list more profiles later (SPEC.md 13.20)
 SECRET_REFUSED = "hello refused: unauthorized"
+# The usual cause of a malformed answer is the wrong port (SPEC.md 13.33).
+SPEAKS_HTTP = "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default"
 
 # A server may close a connection with more than 1,024 unanswered requests (SPEC.md 3.6). Those that may wait stop
 # earlier, so that there is room for the releases that they wait for.
@@ -223,7 +225,7 @@ class Conn:
         for line in self._lines.feed(data):
             answer = wire.parse_answer(line)
             if answer is None:
-                self.reset("the server sent a malformed answer", now)
+                self.reset(SPEAKS_HTTP if line.startswith(b"HTTP/") else "the server sent a malformed answer", now)
             else:
                 self._answer(answer, now)
             if self.dead:

@@ -13,6 +13,7 @@ from ._conn import Conn, Request
 from ._endpoint import RECONNECT_EVERY, retry_pause
 from ._errors import Closed, Forbidden, LeaseLost, Undelivered, Unsupported
 from ._events import Tenure
+from ._lengths import ShortenedLeases, with_length
 from ._line import Line
 from ._pool import Turns
 from ._timers import NEVER, Timer
@@ -43,6 +44,7 @@ class GrantHost(CallHost, Protocol):
     releasing: dict[bytes, list[Request]]
     hurried: dict[bytes, list[Delivery]]
     troubles: int
+    shortened: ShortenedLeases
 
     def forget(self, token: int) -> None: ...
     def untie(self, key: bytes, token: int, now: float) -> None: ...
@@ -159,7 +161,7 @@ class Grant:
                 self.machine.log(
                     logging.WARNING, "lock %s was dropped without a release: its lease ran out", wire.show(self.key)
                 )
-            self.end("its lease ended before it was renewed")
+            self.end(with_length("its lease ended before it was renewed", self._length))
         return self.held
 
     def verify(self, conn: Conn, now: float) -> None:
@@ -259,7 +261,7 @@ class Grant:
 
     def why_not_held(self) -> str:
         """The caller's thread may notice a loss before the client's thread does."""
-        return self.why or "its lease is about to end"
+        return self.why or with_length("its lease is about to end", self._length)
 
     def client_closes(self, now: float) -> None:
         """Reports the lock as lost, unless its job is done and the record is on its way (SPEC.md 13.23, 13.31)."""
@@ -560,6 +562,7 @@ class Keep(Call):
         super().__init__(grant.machine, notify)
         self.grant = grant
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
+        self._asked_ms = lease_ms
         self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
         self.sent = -NEVER
@@ -629,6 +632,8 @@ class Keep(Call):
         if self.done:
             return  # a later keep may have replaced the lease that this answer tells of (SPEC.md 13.11)
         if answer.op == self.op:
+            if self.notify and not self.last:  # the user has called keep
+                self.machine.shortened.check(self.grant.key, self._asked_ms, answer.lease_ms, now - request.sent)
             self._kept(request, answer.lease_ms / 1000, now)
             return
         if request is not self._request:

@@ -22,6 +22,7 @@ from ._errors import Closed
 from ._events import Hook
 from ._further import Queue
 from ._held import CLIENT_CLOSED, Delivery, Grant, Keep
+from ._lengths import ShortenedLeases
 from ._lifeline import Lifelines
 from ._line import Line
 from ._pool import Pool
@@ -75,6 +76,7 @@ class Machine:
         self.hurried: dict[bytes, list[Delivery]] = {}  # the fast releases of each key that have not ended
         self.keeps: dict[Keep, None] = {}
         self._long_waits = LongWaits(self)
+        self.shortened = ShortenedLeases(self.log)
 
         # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
         self._ready = False

@@ -10,6 +10,7 @@ from ._conn import Conn, Request
 from ._errors import AlreadyResumed, LeaseLost, NoActive, NoConnection, NotGranted, NotHeld
 from ._held import CLAIM_LOST, COUNTED, Delivery, Grant, Keep
 from ._holder import Ask
+from ._lengths import with_length
 from ._script import Script, ScriptHost, Steps
 
 CLAIM_WAIT_MS = 1000  # lets the release of an earlier claim arrive
@@ -52,11 +53,13 @@ class Resumed(Grant):
     def check(self, now: float) -> bool:
         if super().check(now) and not self.claim.check(now):
             self._unclaimed = True
-            self.end(CLAIM_LOST)
+            self.end(with_length(CLAIM_LOST, self.claim.lease))
         return self.held
 
     def why_not_held(self) -> str:
-        return CLAIM_LOST if not self.why and not self.claim.held else super().why_not_held()
+        if self.why or self.claim.held:
+            return super().why_not_held()
+        return with_length(CLAIM_LOST, self.claim.lease)
 
     def may_send(self, now: float) -> bool:
         return not self._unclaimed and now < self.claim.expires

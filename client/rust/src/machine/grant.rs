@@ -222,10 +222,10 @@ impl Grant {
         }
         if m.now >= self.lost_at() {
             self.give_up_record(m);
-            self.lose(
-                Error::new(ErrorKind::LeaseLost, "lost: the lease was not renewed in time"),
-                m,
-            );
+            let length = self.lease.length.min(self.shortest_unanswered);
+            let reason =
+                format!("lost: the lease was not renewed in time (the lease was {length:?})");
+            self.lose(Error::new(ErrorKind::LeaseLost, reason), m);
         }
         if let Some(claim) = self.claim().filter(|_| self.lost.is_none())
             && let Some(Err(reason)) = m.update(claim, Self::check)
@@ -505,6 +505,8 @@ impl Grant {
                     self.renewal_lease = keep.lease.unwrap_or(lease);
                     if keep.call.is_none() {
                         self.allow_for_shrinking(lease, end, m.now);
+                    } else if !self.is_left {
+                        m.warn_if_shortened(&self.key, self.renewal_lease, lease, request.sent);
                     }
                     self.lease = Lease { token, conn, length: lease, start: request.sent };
                     self.expires = end;

@@ -18,6 +18,7 @@ mod network;
 mod operation;
 mod order;
 mod pool;
+mod shortened;
 mod timers;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -126,6 +127,8 @@ pub(crate) struct Machine {
     awaiting_further: BTreeSet<Owner>,
     order: Order,
     long_waits: LongWaits,
+    /// The leases of which `warn_if_shortened` has warned.
+    shortened: Vec<Duration>,
     /// The call that waits for the first connection.
     connecting: Option<Id>,
     /// The tokens of current and recent grants. None is handed out twice (SPEC.md 13.13).
@@ -159,6 +162,7 @@ impl Machine {
             awaiting_further: BTreeSet::new(),
             order: Order::default(),
             long_waits: LongWaits::new(),
+            shortened: Vec::new(),
             connecting: None,
             tokens: TokenSet::default(),
             past_tokens: VecDeque::new(),

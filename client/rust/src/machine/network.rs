@@ -199,8 +199,7 @@ impl Machine {
         let mut lines = mem::take(&mut self.pool.open(id).input);
         lines.feed(data);
         while let Some(line) = lines.next() {
-            let malformed = || format!("not an answer of a Stile server: {}", line.escape_ascii());
-            self.dispatch(id, &Answer::parse(line).ok_or_else(malformed)?)?;
+            self.dispatch(id, &Answer::parse(line).ok_or_else(|| why_malformed(line))?)?;
         }
         if lines.overflowed() {
             return Err("the server sent a line of more than 1,024 bytes".into());
@@ -304,4 +303,14 @@ impl Machine {
         }
         None
     }
+}
+
+/// The usual cause is the wrong port (SPEC.md 13.33).
+fn why_malformed(line: &[u8]) -> String {
+    if line.starts_with(b"HTTP/") {
+        return "the server speaks HTTP, like a node's admin port: \
+                use the node's client port, which is 5625 by default"
+            .into();
+    }
+    format!("not an answer of a Stile server: {}", line.escape_ascii())
 }

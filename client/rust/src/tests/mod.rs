@@ -12,6 +12,7 @@ mod faults;
 mod leases;
 mod lifelines;
 mod losses;
+mod mistakes;
 mod once;
 mod order;
 mod own_release;

@@ -50,6 +50,7 @@ pub struct Table {
     last_nonce: u64,
     /// No renewal reaches beyond this, as under an account's `max-hold`.
     pub keeps_until: Option<Instant>,
+    pub max_lease: Option<Duration>,
     /// Lines to send, each with its connection.
     pub answers: Vec<(usize, String)>,
 }
@@ -104,13 +105,13 @@ impl Table {
             Some((last, rest)) if last.starts_with('=') => (format!(" {last}"), rest),
             _ => (String::new(), fields),
         };
+        let max_lease = self.max_lease.unwrap_or(Duration::MAX);
+        let granted = |lease| parse_lease(lease).min(max_lease);
         match *fields {
-            ["A", _, wait, lease, nonce] => {
-                key.acquire(conn, wait, parse_lease(lease), nonce, value)
-            }
+            ["A", _, wait, lease, nonce] => key.acquire(conn, wait, granted(lease), nonce, value),
             ["A", _, wait, lease] => {
                 self.last_nonce += 1;
-                key.acquire(conn, wait, parse_lease(lease), &self.last_nonce.to_string(), value);
+                key.acquire(conn, wait, granted(lease), &self.last_nonce.to_string(), value);
             }
             ["W", _] => key.watchers.push((conn, 0, Instant::now())),
             ["W", _, token, wait] => {
@@ -141,7 +142,7 @@ impl Table {
                 self.answers.push((conn, format!("E K {name} not-held")));
             }
             ["K", _, token, lease] => {
-                let lease = parse_lease(lease);
+                let lease = granted(lease);
                 let lease = self.keeps_until.map_or(lease, |end| lease.min(end - Instant::now()));
                 key.holder.as_mut().unwrap().until = Instant::now() + lease;
                 self.answers.push((conn, format!("K {name} {token} {:.3}", lease.as_secs_f64())));

@@ -55,6 +55,8 @@ pub(crate) struct Options {
     pub observed: bool,
     /// The lock is the claim of a resumed lock, so the user hears nothing of it.
     pub is_claim: bool,
+    /// The lease is the client's own question for the longest one.
+    pub is_probe: bool,
     pub purpose: Purpose,
 }
 
@@ -96,6 +98,7 @@ pub(super) struct Acquire {
     key: Arc<str>,
     value: Arc<[u8]>,
     options: Options,
+    began: Time,
     deadline: Time,
     /// For a try that waits for a node: when its present 200 ms began.
     grace_from: Time,
@@ -134,6 +137,7 @@ impl Acquire {
             key,
             value,
             options,
+            began: m.now,
             deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
             grace_from: Time::ZERO,
             warn_at,
@@ -324,6 +328,9 @@ impl Acquire {
 
     fn granted(&mut self, request: &Request, token: u64, length: Duration, m: &mut Machine) {
         m.tokens.insert(token);
+        if let Some(asked) = self.options.lease.filter(|_| !self.options.is_probe) {
+            m.warn_if_shortened(&self.key, asked, length, self.began);
+        }
         let conn = m.pool.open(request.position.conn);
         let lease = Lease { token, conn: conn.id, length, start: conn.last_answered };
         let left = lease.end().saturating_sub(m.now);
@@ -346,7 +353,7 @@ impl Acquire {
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => self.hand_out(lease, m),
             Reply::Refused(Refusal { code: b"not-held", .. }) => {
                 m.retire_token(lease.token);
-                self.restart(lease.conn, expired_on_arrival(), m);
+                self.restart(lease.conn, expired_on_arrival(lease), m);
             }
             Reply::Moved(ref address) => {
                 self.give_up_confirming(lease, m);
@@ -371,13 +378,13 @@ impl Acquire {
 
     fn discard_and_restart(&mut self, lease: Lease, m: &mut Machine) {
         m.discard(&self.key, lease.token, lease.conn);
-        self.restart(lease.conn, expired_on_arrival(), m);
+        self.restart(lease.conn, expired_on_arrival(lease), m);
     }
 
     fn hand_out(&mut self, lease: Lease, m: &mut Machine) {
         if m.now >= lease.end() && !self.is_lock() {
             // A release would end the lock that the caller wants to take over.
-            return self.restart(lease.conn, expired_on_arrival(), m);
+            return self.restart(lease.conn, expired_on_arrival(lease), m);
         }
         if m.now >= lease.end() {
             return self.discard_and_restart(lease, m);
@@ -566,7 +573,9 @@ impl Operation for Acquire {
     }
 }
 
-fn expired_on_arrival() -> Error {
-    let message = "each lease had ended when its grant arrived: ask for a longer lease";
+fn expired_on_arrival(Lease { length, .. }: Lease) -> Error {
+    let message = format!(
+        "each lease had ended when its grant arrived: ask for a longer lease than {length:?}"
+    );
     Error::new(ErrorKind::Unanswered, message)
 }

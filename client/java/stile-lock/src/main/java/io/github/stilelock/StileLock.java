@@ -251,7 +251,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   private LeaseLostException loss() {
-    return new LeaseLostException(lost().getNow(grant + " was lost"), false);
+    return new LeaseLostException(lost().getNow(grant.lossMessage(driver.now())), false);
   }
 
   private void stopWaitingFor(CompletableFuture<@Nullable Void> confirmation) {

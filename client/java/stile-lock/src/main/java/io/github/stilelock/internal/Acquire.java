@@ -23,6 +23,10 @@ public final class Acquire extends Seeker<Grant> {
   /** When {@link LongWaits} asks who is in the way. */
   long warnAt = NEVER;
 
+  /** Whether the lease is the client's own question for the longest one. */
+  boolean isProbe;
+
+  private long began;
   private Terms terms;
   private Nonce nonce = new Nonce();
   private long number;
@@ -74,6 +78,7 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   void begin(long now) {
+    began = now;
     fastReleases = FastReleases.of(machine, terms.key());
     startWait(now);
     if (!terms.leads()) {
@@ -444,6 +449,9 @@ public final class Acquire extends Seeker<Grant> {
     line().leave(this, now);
     grant = new Grant(machine, terms, answer.value(), connection);
     grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
+    if (!isProbe) {
+      machine.shortened.check(terms.key(), terms.leaseMillis(), answer.leaseMillis(), now - began);
+    }
     long remaining = grant.remaining(now);
     // A repeated grant tells only the rest of its lease.
     long whole =
@@ -461,6 +469,9 @@ public final class Acquire extends Seeker<Grant> {
   private void restartAfterLateGrant(Connection connection, long now) {
     grant = null;
     String message = this + ": each lease had ended when its grant arrived: use a longer lease";
+    if (terms.leaseMillis() > 0) {
+      message += " than " + Wire.seconds(terms.leaseMillis()) + " s";
+    }
     restart(connection, new NotGrantedException(message, false, true), now);
   }
 

@@ -242,10 +242,19 @@ final class Connection {
     }
   }
 
+  /** The usual cause is the wrong port: SPEC.md 13.33. */
+  private static String whyMalformed(String line) {
+    if (line.startsWith("HTTP/")) {
+      return "the server speaks HTTP, like a node's admin port:"
+          + " use the node's client port, which is 5625 by default";
+    }
+    return "the server sent the malformed answer \"" + Wire.show(line) + "\"";
+  }
+
   private void dispatch(String line, long now) {
     Answer answer = Answer.parse(line);
     if (answer == null) {
-      fail("the server sent the malformed answer \"" + Wire.show(line) + "\"", now);
+      fail(whyMalformed(line), now);
       return;
     }
     String name = answer.requestOp() + answer.key();

@@ -24,6 +24,7 @@ public final class Grant {
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
   private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
   private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
+  private static final String RAN_OUT = "its lease ended before it was renewed";
   static final String ENDED_BY_SERVER = "the server had ended it";
 
   final String token;
@@ -118,7 +119,7 @@ public final class Grant {
     this.claim = claim;
     claim.onLoss(
         () -> {
-          announceLoss("its claim has ended, so another caller may have resumed it");
+          announceLoss(withLength("its claim has ended, so another caller may have resumed it"));
           forget();
         });
   }
@@ -135,6 +136,20 @@ public final class Grant {
   /** Returns a future that completes with a message when the lock is lost. */
   public CompletableFuture<String> lost() {
     return lost;
+  }
+
+  /** Says why the lock is lost. The caller's thread may notice that before the client's does. */
+  public String lossMessage(long now) {
+    String reason = endReason;
+    if (reason == null && now < holdEnd) {
+      reason = "was lost: " + withLength(RAN_OUT);
+    }
+    return this + " " + (reason == null ? "was lost" : reason);
+  }
+
+  /** The length shows a wrong unit: SPEC.md 13.33. */
+  private String withLength(String reason) {
+    return reason + " (the lease was " + Wire.seconds(leaseMillis) + " s)";
   }
 
   /** Stops the renewal once this reference is cleared. */
@@ -241,7 +256,7 @@ public final class Grant {
     }
     if (now >= noticeAt()) {
       // The renewal goes on, to keep the next leader out until this one has stopped.
-      announceLoss("its lease is about to end");
+      announceLoss(withLength("its lease is about to end"));
     }
     if (now >= renewalAt()) {
       renew(now);
@@ -271,7 +286,7 @@ public final class Grant {
       machine.log(Level.WARNING, this + " was lost: " + reason);
       lose(reason);
     } else if (now >= leaseEnd) {
-      lose("its lease ended before it was renewed");
+      lose(withLength(RAN_OUT));
     } else if (claim != null) {
       claim.checkLease(now);
     }
@@ -425,6 +440,8 @@ public final class Grant {
       } else {
         if (keep.purpose == Keep.Purpose.AUTOMATIC) {
           allowForShrinking(request.sentAt, millis, now);
+        } else {
+          machine.shortened.check(terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
         }
         setLease(request.sentAt, millis);
       }

@@ -55,6 +55,10 @@ final class Keep extends FollowUp {
     return this;
   }
 
+  long leaseMillis() {
+    return leaseMillis;
+  }
+
   boolean mayHaveHappened() {
     return pending != null || answerLost;
   }

@@ -40,6 +40,7 @@ final class Machine {
 
   final Timers timers = new Timers();
   final LongWaits longWaits = new LongWaits(this);
+  final ShortenedLeases shortened = new ShortenedLeases(this);
   final Settings settings;
   final Random random;
   final Rotation rotation;

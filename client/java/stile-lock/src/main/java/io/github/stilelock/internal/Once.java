@@ -195,7 +195,9 @@ public final class Once {
     String key =
         terms.key().substring(0, Math.min(terms.key().length(), 255 - suffix.length())) + suffix;
     long wait = machine.settings.retryForOrDefault().plus(WAIT).toMillis();
-    return run(new Acquire(machine, new Terms(key, wait, leaseMillis, share, false, false)));
+    var probe = new Acquire(machine, new Terms(key, wait, leaseMillis, share, false, false));
+    probe.isProbe = true;
+    return run(probe);
   }
 
   public boolean hasTimeLeft() {

@@ -1,0 +1,24 @@
+package machine
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+)
+
+// maxShortenedWarnings bounds the log of a program that computes another lease for each call.
+const maxShortenedWarnings = 10
+
+// warnIfShortened logs that a server has granted less than the user asked for, as after a wrong unit (SPEC.md 13.33).
+// An answer tells only what is left of a lease, so all the time since began may be missing from it.
+func (m *Machine) warnIfShortened(key string, asked, granted time.Duration, began Time) {
+	if granted+(m.now-began)+time.Millisecond >= counted(asked) {
+		return
+	}
+	if len(m.shortened) >= maxShortenedWarnings || slices.Contains(m.shortened, asked) {
+		return
+	}
+	m.shortened = append(m.shortened, asked)
+	m.log(slog.LevelWarn, "stile: the node has shortened the lease: check its unit, the node's max-lease and the account's limits",
+		"key", key, "asked", asked, "granted", granted)
+}

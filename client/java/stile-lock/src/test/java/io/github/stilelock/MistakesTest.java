@@ -1,0 +1,79 @@
+package io.github.stilelock;
+
+import static java.nio.charset.StandardCharsets.US_ASCII;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+
+/** Messages that point to a wrong unit or port: SPEC.md 13.33. */
+class MistakesTest extends WithServer {
+  private final Warnings log = new Warnings();
+
+  private Stile connect(String addresses) {
+    return Stile.builder(addresses).retryFor(HOUR).connectTimeout(HOUR).logger(log).connect();
+  }
+
+  private List<String> shortened() {
+    return log.messages.stream().filter(text -> text.contains("shortened the lease")).toList();
+  }
+
+  @Test
+  void shortenedLeaseIsLoggedOnceAndForTenLengths() throws Exception {
+    try (Stile client = connect(node.addresses())) {
+      client.acquire("door", DEFAULTS.withLease(Duration.ofDays(1))).release();
+      assertThatThrownBy(() -> client.runOnce("job", Every.of(Duration.ofDays(3)), lock -> {}))
+          .hasMessageContaining("max-lease");
+      for (int i = 0; i < 2; i++) {
+        client.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(300_000))).release();
+      }
+      try (StileLock lock = client.acquire("door")) {
+        for (int i = 0; i < 20; i++) {
+          lock.keep(Duration.ofSeconds(400_000 + i));
+        }
+      }
+    }
+    await().until(() -> shortened().size() >= 10);
+    assertThat(shortened()).hasSize(10);
+    assertThat(shortened().get(0)).contains("\"door\" from 300000 s to 86400 s: check its unit");
+    assertThat(shortened().get(1)).contains("\"door\" from 400000 s to 86400 s");
+  }
+
+  @Test
+  void leaseThatRanOutIsNamed() throws Exception {
+    LockOptions brief = DEFAULTS.withLease(Duration.ofMillis(250)).withoutRenewal();
+    StileLock lock = locks.acquire("door", brief);
+    await().until(lock::isLost);
+    assertThatThrownBy(lock::release)
+        .isInstanceOf(LeaseLostException.class)
+        .hasMessageContaining("(the lease was 0.25 s)");
+  }
+
+  @Test
+  void httpPortIsNamed() throws Exception {
+    try (var web = new ServerSocket(0, 50, InetAddress.getByName("127.0.0.1"))) {
+      Threads.start(
+          () -> {
+            while (!web.isClosed()) {
+              try (Socket socket = web.accept()) {
+                socket.getInputStream().read(new byte[1024]);
+                socket.getOutputStream().write("HTTP/1.1 400 Bad Request\r\n".getBytes(US_ASCII));
+              }
+            }
+            return null;
+          });
+      String address = "127.0.0.1:" + web.getLocalPort();
+      try (Stile client = Stile.builder(address).connectTimeout(HOUR).logger(log).connect()) {
+        assertThatThrownBy(() -> client.acquire("door"))
+            .isInstanceOf(NoConnectionException.class)
+            .hasMessageContaining("the server speaks HTTP, like a node's admin port");
+      }
+    }
+  }
+}

@@ -1,0 +1,129 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+// These are the messages of SPEC.md 13.33.
+
+const shortened = "shortened the lease"
+
+// withMaxLease is a server that grants an hour at most.
+func withMaxLease(c *sconn, r request4) {
+	r.lease = min(r.lease, time.Hour)
+	obliging(c, r)
+}
+
+func TestShortenedLeaseIsLogged(t *testing.T) {
+	const asked = 300 * time.Hour
+	for name, call := range map[string]func(w *world, c *Client) error{
+		"Do": func(_ *world, c *Client) error {
+			return c.Do(bg, "k", func(context.Context, *Lock) error { return nil }, Lease(asked))
+		},
+		"DoAll": func(_ *world, c *Client) error {
+			return c.DoAll(bg, []string{"k", "l"}, func(context.Context, *Locks) error { return nil }, Lease(asked))
+		},
+		"Keep": func(w *world, c *Client) error { return w.must(c, "k").Keep(bg, asked) },
+		"Resume": func(_ *world, c *Client) error {
+			_, err := c.Resume(bg, "k", nextToken(), Lease(asked))
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(w *world) {
+				var log warnings
+				w.server("a:1", withMaxLease)
+				c := w.client("a:1", log.option())
+				wantErr(t, call(w, c), nil, Happened)
+				wantErr(t, call(w, c), nil, Happened)
+				log.want(t, 1, shortened)
+				log.want(t, 1, "asked=300h0m0s granted=1h0m0s")
+			})
+		})
+	}
+}
+
+func TestShortenedLeasesAreLoggedTenTimes(t *testing.T) {
+	virtual(t, func(w *world) {
+		var log warnings
+		w.server("a:1", withMaxLease)
+		c := w.client("a:1", log.option())
+		for hours := range time.Duration(20) {
+			w.must(c, "k", Lease((hours+2)*time.Hour))
+		}
+		log.want(t, 10, shortened)
+	})
+}
+
+func TestOnlyTheUsersLeaseCountsAsShortened(t *testing.T) {
+	virtual(t, func(w *world) {
+		var log warnings
+		s := w.server("a:1", withMaxLease)
+		c := w.client("a:1", log.option())
+		w.must(c, "k", Lease(time.Hour))
+		_, err := c.Once(bg, "job", 2*time.Hour, func(context.Context, *Lock) error { return nil })
+		wantErr(t, err, ErrInvalid, DidNotHappen)
+
+		// The grant is 800 ms on its way, and each renewal gets less than it asks for.
+		s.script(func(c *sconn, r request4) {
+			if r.op == opA {
+				time.Sleep(800 * time.Millisecond)
+				r.lease -= 800 * time.Millisecond
+			} else {
+				r.lease /= 2
+			}
+			obliging(c, r)
+		})
+		err = c.Do(bg, "late", func(context.Context, *Lock) error {
+			time.Sleep(10 * time.Second)
+			return nil
+		}, Lease(10*time.Second))
+		wantErr(t, err, nil, Happened)
+		log.want(t, 0, shortened)
+	})
+}
+
+func TestLeaseThatRanOutIsNamed(t *testing.T) {
+	for name, onRelease := range map[string]func(*sconn, request4){
+		"released": obliging,
+		"not-held": func(c *sconn, r request4) { c.send("E R %s not-held", r.key) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(w *world) {
+				s := w.server("a:1", obliging)
+				lock := w.must(w.client("a:1"), "k", Lease(30*time.Millisecond))
+				s.script(onRelease)
+				time.Sleep(time.Second)
+				for _, err := range []error{lock.Keep(bg, 0), lock.Release(bg)} {
+					e, isOurs := errors.AsType[*Error](err)
+					if !isOurs || !strings.HasSuffix(e.Error(), `"k": lease lost (the lease was 30ms)`) {
+						t.Fatalf("got the error %v", err)
+					}
+					if e.Err != ErrLeaseLost { //nolint:errorlint // programs may compare it so
+						t.Errorf("the reason is %v, and not ErrLeaseLost itself", e.Err)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestHTTPPortIsNamed(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("a:1", obliging, func(s *server) {
+			s.hello = func(c *sconn, _ string) bool {
+				c.send("HTTP/1.1 400 Bad Request\r")
+				return true
+			}
+		})
+		_, err := w.client("a:1").Acquire(bg, "k")
+		wantErr(t, err, ErrNoConnection, DidNotHappen)
+		if err == nil || !strings.Contains(err.Error(), "a:1: reset: the server speaks HTTP, like a node's admin port") {
+			t.Errorf("got the error %v", err)
+		}
+	})
+}

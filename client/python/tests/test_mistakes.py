@@ -1,0 +1,90 @@
+"""Messages that point to a wrong unit, port or Python (SPEC.md 13.33)."""
+
+from __future__ import annotations
+
+import asyncio
+import runpy
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from world import World
+
+import stile_lock as stile
+
+
+def shortened(messages: list[str]) -> list[str]:
+    return [message for message in messages if "shortened the lease" in message]
+
+
+def test_a_shortened_lease_is_logged_once(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+    async def acquire() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=30) as locks, locks.lock("door", lease=500000):
+            pass
+
+    with stile.Client(stile_node, retry_for=30) as locks:
+        for _ in range(50):  # so that the caller reads its own answers
+            with locks.lock("door", lease=86400):
+                pass
+        for _ in range(3):
+            with locks.lock("door", lease=300000):
+                pass
+        with locks.lock("door") as lock:
+            lock.keep(400000)
+    asyncio.run(acquire())
+    logged = shortened(caplog.messages)
+    assert len(logged) == 3
+    for message, asked in zip(logged, [300000, 400000, 500000], strict=True):
+        assert f"of 'door' from {asked} s to 86400 s: check its unit" in message
+
+
+def test_the_probe_of_once_is_not_the_users_lease(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+    with stile.Client(stile_node, retry_for=30) as locks, pytest.raises(ValueError, match="max-lease"):
+        locks.run_once("job", 300000, lambda _: None)
+    assert shortened(caplog.messages) == []
+
+
+def test_ten_lengths_are_logged() -> None:
+    world = World("s1:1")
+    world.servers["s1:1"].on["A"] = lambda *_: f"A door {len(world.servers['s1:1'].received)} 60"
+    for lease in range(100, 120):
+        world.hold(lease=lease)
+    assert len(shortened(world.logs)) == 10
+
+
+def test_a_late_grant_and_short_renewals_are_not_logged() -> None:
+    world = World("s1:1")
+    server = world.servers["s1:1"]
+    server.on["A"] = None
+    server.on["K"] = "K door 101 5"
+    call = world.acquire(lease=10, renews=True)
+    world.run(0.8)
+    assert call.queued_on
+    world.sends(server, call.queued_on, "A door 101 9.2")
+    world.run(10)
+    assert call.grant
+    assert call.grant.held
+    assert shortened(world.logs) == []
+
+
+def test_a_lease_that_ran_out_is_named(stile_node: str) -> None:
+    with stile.Client(stile_node, retry_for=30) as locks:
+        lock = locks.acquire("door", lease=0.25, renew=False)
+        time.sleep(0.3)
+        with pytest.raises(stile.LeaseLost, match=r"\(the lease was 0\.25 s\)"):
+            lock.release()
+
+
+def test_an_http_port_is_named() -> None:
+    world = World("s1:1")
+    world.servers["s1:1"].on["H"] = "HTTP/1.1 400 Bad Request\r"
+    call = world.acquire()
+    world.run(1)
+    assert "s1:1: the server speaks HTTP, like a node's admin port" in str(call.error)
+
+
+def test_an_old_python_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "version_info", (3, 10, 12))
+    with pytest.raises(ImportError, match=r"needs Python 3\.11 or later"):
+        runpy.run_path(str(Path(stile.__file__).with_name("_python_version.py")))

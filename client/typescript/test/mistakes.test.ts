@@ -1,0 +1,70 @@
+/** Messages that point to a wrong unit, port or argument (SPEC.md 13.33). */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "../src/index.js";
+import { startRealServer } from "../src/testing.js";
+import { but, World } from "./world.js";
+
+const patient = { connectTimeoutMs: 30_000, retryForMs: 60_000 };
+const shortened = (messages: string[]) => messages.filter((message) => message.includes("shortened the lease"));
+
+test("a real node's shortened lease is logged once, and a lease that ran out is named", async () => {
+	await using server = await startRealServer();
+	const messages: string[] = [];
+	await using locks = connect(server.addresses, { ...patient, log: (_, message) => void messages.push(message) });
+	await locks.lock("door", () => {}, { leaseMs: 86_400_000 });
+	await locks.lock("door", () => {}, { leaseMs: 300_000_000 });
+	await locks.lock("door", () => {}, { leaseMs: 300_000_000 });
+	await locks.lock("door", (lock) => lock.keep(400_000_000));
+	await assert.rejects(
+		locks.runOnce("job", 500_000_000, () => {}),
+		/max-lease/,
+	);
+	assert.deepEqual(
+		shortened(messages).map((message) => /of "door" from (\d+) ms to 86400000 ms: check its unit/.exec(message)?.[1]),
+		["300000000", "400000000"],
+	);
+
+	const lock = await locks.acquire("door", { leaseMs: 250, renew: false });
+	await sleep(300);
+	await assert.rejects(lock.release(), { name: "LeaseLostError", message: /\(the lease was 250 ms\)/ });
+});
+
+test("ten lengths are logged", () => {
+	const world = new World(1);
+	let token = 0;
+	world.server(1).script = but("A", () => `A door ${++token} 60`);
+	for (let seconds = 100; seconds < 120; seconds++) {
+		world.acquire("door", { lease: 1000 * seconds });
+		world.run(10);
+	}
+	assert.equal(shortened(world.logs).length, 10);
+});
+
+test("a late grant and short renewals are not logged", () => {
+	const world = new World(1);
+	const renew = but("K", () => "K door 7 5");
+	world.server(1).script = (line, server) => (line.startsWith("A") ? undefined : renew(line, server));
+	const caller = world.acquire("door", { lease: 10_000, renews: true });
+	world.run(800);
+	world.server(1).say("A door 7 9.2");
+	world.run(10_000);
+	assert.equal(caller.grant?.held, true);
+	assert.deepEqual(shortened(world.logs), []);
+});
+
+test("an HTTP port is named", () => {
+	const world = new World(1, {}, (server) => {
+		server.script = () => "HTTP/1.1 400 Bad Request\r";
+	});
+	const caller = world.acquire("door");
+	world.run(1000);
+	assert.match(caller.error?.message ?? "", /the server speaks HTTP, like a node's admin port/);
+});
+
+test("connect says what it expects, and shows no secret", () => {
+	for (const wrong of [{ host: "lock1", port: 5625, secret: "hush" }, [{ host: "lock1" }], 5625, new URL("tcp://lock1")]) {
+		assert.throws(() => connect(wrong as never), { name: "TypeError", message: /^(?!.*hush).*like connect\("lock1:5625/ });
+	}
+});
