@@ -3,6 +3,7 @@ package deploy
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -36,26 +37,46 @@ func TestReleasedPagesRemain(t *testing.T) {
 	}
 }
 
-// Links also name the headings of these pages.
-func TestReleasedHeadingsRemain(t *testing.T) {
+// printedAddresses are the sections of the manual to which released programs, charts and packages send their users.
+var printedAddresses = []string{
+	"docs/install.md#until-the-first-release",
+	// The chart and the plain manifests name these two by their titles.
+	"docs/kubernetes.md#changes-that-need-a-stop",
+	"docs/kubernetes.md#without-helm",
+	"server/deploy/helm/stile/README.md#without-helm",
+	// stilevet appends the name of an analyzer to the address of its page.
+	"tools/vet/README.md#deadrelease",
+	"tools/vet/README.md#deafdo",
+	"tools/vet/README.md#directive",
+	"tools/vet/README.md#droppederr",
+	"tools/vet/README.md#lostlock",
+	"tools/vet/README.md#unusedtoken",
+}
+
+func TestPrintedAddressesRemain(t *testing.T) {
 	texts := documents(t)
-	for _, release := range []string{"3ac54846", "7eae1296"} {
-		wantHeadingsOf(t, release, texts)
+	for _, address := range printedAddresses {
+		page, anchor, _ := strings.Cut(address, "#")
+		if !hasAnchor(texts["../../"+page], anchor) {
+			t.Errorf(`a release prints %s. Put <a id="%s"></a> where that page has the subject`, address, anchor)
+		}
 	}
 }
 
-func wantHeadingsOf(t *testing.T, release string, texts map[string]string) {
-	t.Helper()
-	for _, page := range releasedPages(t, release) {
-		if page == "CHANGELOG.md" {
-			continue // a release renames the heading "Unreleased"
-		}
-		text := codeBlock.ReplaceAllString(released(t, release+":"+page), "")
-		for _, m := range headings.FindAllStringSubmatch(text, -1) {
-			if !hasAnchor(texts["../../"+page], anchorOf(m[1])) {
-				t.Errorf("%s has lost the heading %q of release %s. Keep it, with a link to its new place", page, m[1], release)
+// What today's programs print must remain too, once they are released.
+func TestPrintedAddressesAreListed(t *testing.T) {
+	printed := regexp.MustCompile(`/blob/main/(\S+\.md#[\w-]+)`)
+	found := 0
+	for path, text := range sources(t, ".", ":!*.md", ":!*_test.go") {
+		for _, m := range printed.FindAllStringSubmatch(text, -1) {
+			found++
+			if !slices.Contains(printedAddresses, m[1]) {
+				t.Errorf("%s prints %s. Add that address to printedAddresses", path, m[1])
 			}
 		}
+	}
+	if found < 4 {
+		t.Errorf("only %d addresses were found, but the test servers of four clients print one", found)
 	}
 }
 
