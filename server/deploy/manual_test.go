@@ -80,6 +80,27 @@ func TestPrintedAddressesAreListed(t *testing.T) {
 	}
 }
 
+// A guide is understood without the internals and the specification.
+func TestUserPagesStandAlone(t *testing.T) {
+	forDevelopers := regexp.MustCompile(`(^|/)(internals/|SPEC\.md)`)
+	allowed := map[string]string{
+		"../../README.md":           "protocol/SPEC.md",        // in the table of pages
+		"../../docs/performance.md": "internals/benchmarks.md", // the method
+	}
+	for path, text := range userPages(t) {
+		if path == "../../docs/conformance.md" {
+			continue // its readers implement the protocol
+		}
+		for _, m := range links.FindAllStringSubmatch(text, -1) {
+			if m[1] == allowed[path] {
+				delete(allowed, path) // only once
+			} else if forDevelopers.MatchString(m[1]) {
+				t.Errorf("%s links to %s. State the fact on the page, or leave the link out", path, m[1])
+			}
+		}
+	}
+}
+
 func TestUserPagesNameNoCommit(t *testing.T) {
 	// Examples show ids and nonces that look like hashes, so only those of the history count.
 	commits := "\n" + output(t, "git", "-C", "../..", "rev-list", "HEAD")
