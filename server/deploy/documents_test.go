@@ -79,13 +79,35 @@ func TestLinks(t *testing.T) {
 }
 
 // TestPagesAreListed checks that the README leads to each page of the manual, and
-// CONTRIBUTING.md to each of its internals.
+// CONTRIBUTING.md to each of its internals. The page on older releases has its own test.
 func TestPagesAreListed(t *testing.T) {
 	texts := documents(t)
+	delete(texts, olderReleases)
 	lists := map[string]string{"../../docs": "../../README.md", "../../docs/internals": "../../CONTRIBUTING.md"}
 	for path := range texts {
 		if list, ok := lists[filepath.Dir(path)]; ok && !strings.Contains(texts[list], "]("+strings.TrimPrefix(path, "../../")) {
 			t.Errorf("%s has no link to %s", list, path)
+		}
+	}
+}
+
+const olderReleases = "../../docs/older-releases.md"
+
+// TestPagesLeadToOlderReleases checks that only those who upgrade are led to the page on older releases.
+func TestPagesLeadToOlderReleases(t *testing.T) {
+	const upgrades, navigation = "../../docs/upgrades.md", "../../tools/site/SUMMARY.md"
+	texts := documents(t)
+	introduction, _, _ := strings.Cut(texts[upgrades], "\n## ")
+	if !strings.Contains(introduction, "](older-releases.md)") {
+		t.Errorf("%s does not begin with a link to older-releases.md", upgrades)
+	}
+	nested := regexp.MustCompile(`/upgrades\.md\)\n +- .*/older-releases\.md\)`)
+	texts[navigation] = nested.ReplaceAllString(texts[navigation], "")
+	delete(texts, upgrades)
+	link := regexp.MustCompile(`\]\([^()\s]*older-releases\.md`)
+	for path, text := range texts {
+		if link.MatchString(text) {
+			t.Errorf("%s links to older-releases.md. Link to upgrades.md instead", path)
 		}
 	}
 }

@@ -106,7 +106,7 @@ func TestUserPagesNameNoCommit(t *testing.T) {
 	commits := "\n" + output(t, "git", "-C", "../..", "rev-list", "HEAD")
 	hex := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	for path, text := range userPages(t) {
-		if path == "../../docs/older-releases.md" {
+		if path == olderReleases {
 			continue
 		}
 		for _, word := range hex.FindAllString(text, -1) {
