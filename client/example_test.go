@@ -87,17 +87,20 @@ func ExampleClient_RunOnce() {
 	c := dial()
 	defer c.Close()
 
+	sendReports := func(ctx context.Context, token uint64) error {
+		fmt.Println("working with a token:", token > 0)
+		return ctx.Err()
+	}
 	for range 5 { // in production, one call on each of five machines
 		_, err := c.RunOnce(ctx, "nightly", client.Every(24*time.Hour), func(ctx context.Context, lock *client.Lock) error {
-			fmt.Println("working")
-			return nil
+			return sendReports(ctx, lock.Token()) // ctx is cancelled if the lock is lost
 		}, client.Wait(-1))
 		if err != nil {
 			fmt.Println(err)
 		}
 	}
 	// Output:
-	// working
+	// working with a token: true
 }
 
 func ExampleClient_TryAcquire() {

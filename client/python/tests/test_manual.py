@@ -33,7 +33,7 @@ def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
 
     with stile_lock.Client(stile_node, name="ann") as locks:
         names: dict[str, object] = {"locks": locks, "route_to": route_to, "run_due_tasks": lambda token: led.set()}
-        names |= dict.fromkeys(["export", "job"], seen.append)
+        names["export"] = seen.append
 
         cleaned: list[object] = []
         with locks.lock("cleanup"):
@@ -58,8 +58,12 @@ def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
         assert seen.pop() == names["token"]
         assert locks.holder("exports/7") is None
 
+        names |= {"customers": ["acme"], "send_invoice": lambda customer, fence: seen.append(fence)}
         for _ in range(3):  # midnight may pass between two of them
             exec(once, names)
         skipped = capsys.readouterr().out.count("done by ann at ")
         assert (len(seen), skipped) in [(1, 2), (2, 1)]
+        record = locks.holder("invoices")
+        assert record
+        assert seen[-1] == record.token
     leader.join()

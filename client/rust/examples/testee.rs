@@ -204,7 +204,7 @@ impl Testee {
             Some("minute") => Period::minutes(1, Some("UTC")),
             _ => millis(&request["period_ms"]).unwrap_or_default().into(),
         };
-        Ok(match self.prepare(request).once_per(period, job).await {
+        Ok(match self.prepare(request).run_once(period, job).await {
             Ok(Outcome::Ran(())) => json!({"ok": true, "result": "ran"}),
             Ok(Outcome::Skipped(record)) => {
                 json!({"ok": true, "result": "skipped", "by": record.by})

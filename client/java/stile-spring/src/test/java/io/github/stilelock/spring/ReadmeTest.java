@@ -52,7 +52,7 @@ public final class ReadmeTest {
   public static final class Invoices {
     static final AtomicInteger SENT = new AtomicInteger();
 
-    public static void send() {
+    public static void send(long token) {
       SENT.incrementAndGet();
     }
   }
