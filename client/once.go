@@ -58,7 +58,9 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 // RunOnce calls fn on one machine per period, however many call it with the same
 // key: a cron job that every machine starts runs on one of them.
 //
-//	result, err := c.RunOnce(ctx, "reports", client.Hour(time.UTC), sendReports)
+//	result, err := c.RunOnce(ctx, "reports", client.Hour(time.UTC), func(ctx context.Context, lock *client.Lock) error {
+//		return sendReports(ctx, lock.Token()) // ctx is cancelled if the lock is lost
+//	})
 //
 // fn runs with the key held and its lease renewed, as in [Client.Do]. When it
 // succeeds, the servers keep a record on the key until the period is over, also when

@@ -136,7 +136,7 @@ impl Acquire<Client> {
         block_on(self.client.turns(), self.into_async().lead(async |term| work.borrow_mut()(term)))
     }
 
-    /// Runs `work` on one machine per `period`. Returns `None` on the others.
+    /// An older form of `run_once`, which returns `None` if `work` did not run here. Use `run_once` instead.
     pub fn once<T, E: From<Error>>(
         self,
         period: Duration,
@@ -156,7 +156,7 @@ impl Acquire<Client> {
         block_on(self.client.turns(), self.into_async().run_once(period, async |lock| work(lock)))
     }
 
-    /// Another name of `run_once`.
+    /// An older name of `run_once`. Use `run_once` instead.
     pub fn once_per<T, E: From<Error>>(
         self,
         period: impl Into<Period>,

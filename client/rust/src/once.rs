@@ -70,22 +70,11 @@ enum Turn {
 }
 
 impl Acquire {
-    /// Runs `work` on one machine per `period`, as [`run_once`](Self::run_once) does. For a job that
-    /// a scheduler starts, prefer that call with an aligned [`Period`].
+    /// An older form of [`run_once`](Self::run_once). Use `run_once` instead, which also tells why
+    /// `work` did not run, and takes the aligned [`Period`] that a scheduled job needs.
     ///
     /// Returns `None` if another machine has done the work in this period, or is doing it now. If no
     /// server confirms the period in time, the call logs a warning and returns the result.
-    ///
-    /// ```no_run
-    /// # use std::{error::Error, time::Duration};
-    /// # async fn send_report() -> Result<(), Box<dyn Error>> { Ok(()) }
-    /// # async fn example(locks: stile_lock::Client) -> Result<(), Box<dyn Error>> {
-    /// let day = Duration::from_hours(24);
-    /// if locks.acquire("report").once(day, async |_| send_report().await).await?.is_none() {
-    ///     println!("another machine sends today's report");
-    /// }
-    /// # Ok(()) }
-    /// ```
     ///
     /// # Cancel safety
     ///
@@ -106,7 +95,7 @@ impl Acquire {
         })
     }
 
-    /// Another name of [`run_once`](Self::run_once).
+    /// An older name of [`run_once`](Self::run_once). Use `run_once` instead.
     pub async fn once_per<T, E: From<Error>>(
         self,
         period: impl Into<Period>,
@@ -119,11 +108,12 @@ impl Acquire {
     ///
     /// ```no_run
     /// # use stile_lock::{Outcome, Period};
-    /// # async fn send_report() -> stile_lock::Result<()> { Ok(()) }
+    /// # async fn send_report(_: u64) -> stile_lock::Result<()> { Ok(()) }
     /// # #[cfg(feature = "calendar")]
     /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
     /// let hour = Period::hour(Some("UTC"));
-    /// match locks.acquire("report").run_once(hour, async |_| send_report().await).await? {
+    /// let report = locks.acquire("report");
+    /// match report.run_once(hour, async |lock| send_report(lock.token()).await).await? {
     ///     Outcome::Skipped(record) => println!("{} has sent this hour's report", record.by),
     ///     Outcome::Unrecorded((), error) => eprintln!("{error}"),
     ///     _ => {}

@@ -634,7 +634,7 @@ export class Client implements AsyncDisposable {
 		signal?.throwIfAborted();
 	}
 
-	/** Like `runOnce`, but only returns whether the work ran here. */
+	/** An older form of {@link runOnce}, which returns only whether the work ran here. Use `runOnce` instead. */
 	async once(
 		key: string,
 		periodMs: number | CalendarPeriod | ClockPeriod,

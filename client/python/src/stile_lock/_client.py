@@ -704,7 +704,7 @@ class Client(BaseClient):
         zone: str | tzinfo | None = None,
         max_hold: Seconds | None = None,
     ) -> bool:
-        """Runs work(lock) on one machine per period, and returns whether it ran here. See run_once."""
+        """An older form of run_once, which returns only whether work(lock) ran here. Use run_once instead."""
         return bool(
             self.run_once(
                 key, period, work, wait=wait, lease=lease, share=share, zone=zone, **newer_options("", max_hold)

@@ -555,6 +555,7 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Calls {@link #once(String, Duration, LockOptions, LockedRunnable)} with the default options.
+   * Use {@link #runOnce(String, Every, LockedRunnable)} instead.
    */
   public <E extends Exception> boolean once(String key, Duration period, LockedRunnable<E> work)
       throws E, InterruptedException {
@@ -562,9 +563,9 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Like {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period of {@link
-   * Every#of this duration}. For a job that a schedule starts, a period that is aligned to the
-   * clock is better, such as {@link Every#hour} or {@link Every#day}.
+   * An older form of {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period of
+   * {@link Every#of this duration}. Use {@code runOnce} instead. It also tells why the work did not
+   * run, and takes the periods that a scheduled job needs, such as {@link Every#hour}.
    *
    * @return whether the work ran here
    */
