@@ -302,7 +302,7 @@ lint: ## run the linters of all languages on the newer files
 .PHONY: site
 site: ## build the manual as a site, into bin/site/; a broken link fails it
 	mdbook=$$(MAKEFLAGS= bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_mdbook') && \
-	  $(PYTHON) tools/site/build.py "$$mdbook/bin/mdbook" bin/site
+	  $(PYTHON) -B tools/site/build.py "$$mdbook/bin/mdbook" bin/site
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.

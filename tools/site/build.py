@@ -14,6 +14,8 @@ from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+import console
+
 SETTINGS = Path("tools/site")
 NAVIGATION = SETTINGS / "SUMMARY.md"
 REPOSITORY = "https://github.com/stile-lock/stile"
@@ -79,7 +81,7 @@ def stage(book: Path) -> None:
         copy.parent.mkdir(parents=True, exist_ok=True)
         copy.write_bytes(relink(file, file.parent, published).encode() if file in pages else file.read_bytes())
     (book / "src/SUMMARY.md").write_text(relink(NAVIGATION, Path(), published), "utf-8")
-    for name in ("book.toml", "site.css"):
+    for name in ("book.toml", "site.css", "copy.js"):
         shutil.copy(SETTINGS / name, book)
 
 
@@ -115,6 +117,14 @@ def problems(site: Path) -> Iterator[str]:
                 yield f"{file} links to {reference}, but there is no such heading."
 
 
+def mark_commands(site: Path) -> None:
+    for file in site.rglob("*.html"):
+        try:
+            file.write_text(console.mark_commands(file.read_text("utf-8")), "utf-8")
+        except console.IncompleteCommandError as error:
+            sys.exit(f"{file} has a command that bash can't parse. Correct it in the page's console block:\n{error}")
+
+
 def main(mdbook: str, site: Path) -> None:
     with tempfile.TemporaryDirectory() as book:
         stage(Path(book))
@@ -124,6 +134,7 @@ def main(mdbook: str, site: Path) -> None:
     # A warning counts too: an unclosed <tag>, for example, hides text.
     if build.returncode or build.stderr:
         sys.exit(f"mdBook failed or warned:\n{build.stderr}")
+    mark_commands(site)
     if found := list(problems(site)):
         sys.exit("\n".join(found))
     print(f"The site is built. Open {site / 'index.html'} in a browser.")
