@@ -18,6 +18,7 @@ import console
 
 SETTINGS = Path("tools/site")
 NAVIGATION = SETTINGS / "SUMMARY.md"
+STATUS_PAGE = Path("server/admin/page")
 REPOSITORY = "https://github.com/stile-lock/stile"
 # The READMEs that registries show link to the manual by its URL.
 IN_REPOSITORY = re.compile(re.escape(REPOSITORY) + r"/(?:blob|tree|raw)/main/(.+)")
@@ -69,6 +70,18 @@ def listed_pages() -> set[Path]:
     if missing:
         sys.exit(f"Add these pages to {NAVIGATION}: {', '.join(sorted(map(str, missing)))}")
     return pages
+
+
+def stage_logo_and_color(book: Path) -> None:
+    """Takes the logo and the color of links from the status page."""
+    (book / "theme").mkdir()
+    shutil.copy(STATUS_PAGE / "icon.svg", book / "theme/favicon.svg")
+    style = STATUS_PAGE / "page.css"
+    match re.findall(r"--go: *([^;]+);", style.read_text("utf-8")):
+        case [light, dark]:
+            (book / "color.css").write_text(f":root {{ --stile-light: {light}; --stile-dark: {dark}; }}\n", "utf-8")
+        case _:
+            sys.exit(f"The site takes its color from {style}, which must set --go twice: first light, then dark.")
 
 
 def stage(book: Path) -> None:
@@ -128,6 +141,7 @@ def mark_commands(site: Path) -> None:
 def main(mdbook: str, site: Path) -> None:
     with tempfile.TemporaryDirectory() as book:
         stage(Path(book))
+        stage_logo_and_color(Path(book))
         command = [mdbook, "build", book, "--dest-dir", str(site)]
         environment = os.environ | {"MDBOOK_LOG": "warn"}
         build = subprocess.run(command, env=environment, stderr=subprocess.PIPE, text=True, check=False)
