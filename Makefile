@@ -3,6 +3,7 @@
 #   make spec         what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
 #   make packages     this platform's packages for PyPI, npm, Maven and Cargo, into bin/packages/: LANG=python for one
 #   make licenses     write THIRD_PARTY_LICENSES again, after a change of dependencies
+#   make screenshot   take the manual's picture of the status page again, after a change of that page; it needs Chromium
 #
 # The parts of test-all besides verify, lint, site and clients. Most need the programs that the first one installs.
 #
@@ -303,6 +304,11 @@ lint: ## run the linters of all languages on the newer files
 site: ## build the manual as a site, into bin/site/; a broken link fails it
 	mdbook=$$(MAKEFLAGS= bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_mdbook') && \
 	  $(PYTHON) -B tools/site/build.py "$$mdbook/bin/mdbook" bin/site
+
+# Without Chromium, it must fail and not skip.
+.PHONY: screenshot
+screenshot:
+	CI=true $(GO) test -count=1 ./tools/browser -run '^TestScreenshot$$' -screenshot '$(CURDIR)/server/admin/page/screenshot.png'
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
