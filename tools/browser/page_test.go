@@ -200,11 +200,7 @@ func TestRates(t *testing.T) {
 	p := open(t, newBrowser(t), n.Admin, view(1100, 800))
 	p.shows("#rates figure:nth-child(1) .axis", "total 0")
 	p.shows("#feed", "Live")
-	length := 3 * time.Second
-	if *screenshots != "" {
-		length = 45 * time.Second
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), length)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	var load sync.WaitGroup
 	for i := range 8 {
