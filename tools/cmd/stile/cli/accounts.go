@@ -77,7 +77,7 @@ func (a *app) showAccounts(all []adminapi.AccountState) {
 	if limitsHolds {
 		columns = append(columns, "MAX-HOLD")
 	}
-	t := newTable(columns...)
+	t := &shown.Listing{Columns: columns, Spare: []string{"MAX-HOLD", "MAX-LEASE"}}
 	for _, s := range all {
 		style, cells := normal, []string{shown.Text(s.Name)}
 		for _, q := range []struct{ used, most int64 }{{s.Held, s.MaxHeld}, {s.Waiting, s.MaxWaiting}, {s.Connections, s.MaxConnections}} {
@@ -96,10 +96,10 @@ func (a *app) showAccounts(all []adminapi.AccountState) {
 		}
 		t.Add(style, cells...)
 	}
-	t.Draw(widthOf(a.Out), 0, a.println)
+	t.Draw(widthOf(a.Out), a.println)
 	for _, s := range all {
 		if s.Problem != "" {
-			a.println(bad, "! "+shown.Text(s.Problem))
+			a.say(bad, "! "+shown.Text(s.Problem))
 		}
 	}
 }

@@ -84,7 +84,11 @@ func (a *app) showHistory(h adminapi.History) {
 		}
 		return cells
 	}
-	t := newTable(optional([]string{"KEY", "TOKEN", "HOLDER", "ENDED AT", "WAITED", "HELD FOR", "HOW"}, "ACCOUNT", "VALUE")...)
+	t := &shown.Listing{
+		Columns: optional([]string{"KEY", "TOKEN", "HOLDER", "ENDED AT", "WAITED", "HELD FOR", "HOW"}, "ACCOUNT", "VALUE"),
+		Spare:   []string{"VALUE", "ACCOUNT", "TOKEN", "WAITED"},
+		Next:    []string{"HOLDER", "HELD FOR"},
+	}
 	for _, g := range grants {
 		how := shown.Text(g.Ended)
 		if g.By != "" {
@@ -103,7 +107,7 @@ func (a *app) showHistory(h adminapi.History) {
 		}
 		t.Add(normal, optional(cells, orDash(g.Account), orDash(g.RawValue()))...)
 	}
-	t.Draw(widthOf(a.Out), 0, a.println)
+	t.Draw(widthOf(a.Out), a.println)
 }
 
 // brief is short, with milliseconds for the many grants that last less than a second.

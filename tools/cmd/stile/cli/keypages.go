@@ -33,19 +33,32 @@ type keyPrinter interface {
 // optionalColumns are the columns that a listing has only if some key needs them.
 type optionalColumns struct{ accounts, shares, values bool }
 
+// appendTo appends the cells of these columns.
+func (c optionalColumns) appendTo(cells []string, account, share, value string) []string {
+	if c.accounts {
+		cells = append(cells, account)
+	}
+	if c.shares {
+		cells = append(cells, share)
+	}
+	if c.values {
+		cells = append(cells, value)
+	}
+	return cells
+}
+
 // keyTable prints pages as one table.
 type keyTable struct {
 	a       *app
 	columns optionalColumns
-	widest  []shown.Cell // of each column so far; nil: no header is printed yet
-	rows    []shown.Row  // of the last page, whose memory the next page uses
+	table   *shown.Listing // nil: no header is printed yet
 }
 
 func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
 	out := bufio.NewWriterSize(k.a.Out, 64<<10)
 	if len(page.Keys) > 0 {
 		k.draw(out, page.Keys, at)
-	} else if last && k.widest == nil {
+	} else if last && k.table == nil {
 		_, _ = fmt.Fprintln(out, "No key is held.") // Flush returns the error
 	}
 	return out.Flush() == nil
@@ -57,27 +70,12 @@ func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time
 		shares:   k.columns.shares || slices.ContainsFunc(keys, isShared),
 		values:   k.columns.values || slices.ContainsFunc(keys, hasValue),
 	}
-	// A first row that is not drawn keeps the columns from getting narrower than on earlier pages.
-	t := tableOfKeys(append(k.rows[:0], shown.Row{}), keys, at, columns)
-	k.rows = t.Rows
-	skipHeader := k.widest != nil && columns == k.columns
-	if !skipHeader {
-		k.columns, k.widest = columns, make([]shown.Cell, len(t.Columns))
+	if k.table == nil || columns != k.columns {
+		k.columns, k.table = columns, tableOfKeys(columns)
 	}
-	for i := range t.Rows {
-		for column, cell := range t.Rows[i].Cells {
-			if shown.Width(cell.Text) > shown.Width(k.widest[column].Text) {
-				k.widest[column] = cell
-			}
-		}
-	}
-	t.Rows[0].Cells = k.widest
+	addKeys(k.table, keys, at, columns)
 	colour := k.a.colour()
-	t.Draw(widthOf(k.a.Out), 1, func(style lipgloss.Style, text string) {
-		if skipHeader {
-			skipHeader = false
-			return
-		}
+	k.table.Draw(widthOf(k.a.Out), func(style lipgloss.Style, text string) {
 		if colour {
 			text = style.Render(text)
 		}

@@ -75,7 +75,7 @@ func (a *app) judge(nodes []adminapi.Answer[adminapi.Status], verbose bool) erro
 	if verbose {
 		fmt.Fprintln(a.Out)
 		for _, p := range wrong {
-			a.println(bad, "! "+p)
+			a.say(bad, "! "+p)
 		}
 	}
 	return &exitError{status: ExitUnwell}
@@ -122,7 +122,10 @@ func adminHint(errs []error) (status int, hint string) {
 }
 
 func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
-	t := newTable("ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "RELEASE")
+	t := &shown.Listing{
+		Columns: []string{"ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "RELEASE"},
+		Spare:   []string{"RELEASE", "EPOCH", "NODE", "CONNECTIONS", "UP"},
+	}
 	for _, n := range nodes {
 		if n.Err != nil {
 			t.Add(bad, n.Addr, "-", adminapi.Failure(n.Err))
@@ -138,7 +141,7 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 			strconv.Itoa(s.Connections), short(time.Since(s.Started)), shown.Text(releaseOf(s)),
 		)
 	}
-	t.Draw(unlimited, 0, a.println)
+	t.Draw(widthOf(a.Out), a.println)
 	columns := []string{"NODE", "PEER", "ROLE", "REACHABLE", "REPLICATING", "LAG", "LAST HEARTBEAT"}
 	sync := slices.ContainsFunc(nodes, func(n adminapi.Answer[adminapi.Status]) bool {
 		return n.Got != nil && n.Got.Cluster.Sync
@@ -146,7 +149,7 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	if sync {
 		columns = append(columns, "IN SYNC")
 	}
-	peers := newTable(columns...)
+	peers := &shown.Listing{Columns: columns, Next: []string{"LAST HEARTBEAT", "REPLICATING"}}
 	for _, n := range nodes {
 		if n.Got == nil {
 			continue
@@ -170,24 +173,24 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 			peers.Add(normal, cells...)
 		}
 	}
-	if len(peers.Rows) > 0 {
+	if !peers.Empty() {
 		fmt.Fprintln(a.Out)
-		peers.Draw(unlimited, 0, a.println)
+		peers.Draw(widthOf(a.Out), a.println)
 	}
 	fmt.Fprintln(a.Out)
 	for _, n := range nodes {
 		if n.Got != nil && n.Got.Cluster.Reason != "" {
-			fmt.Fprintf(a.Out, "%s is %s: %s\n", n.Got.Addr, n.Got.RoleName(), shown.Text(n.Got.Cluster.Reason))
+			a.say(normal, fmt.Sprintf("%s is %s: %s", n.Got.Addr, n.Got.RoleName(), shown.Text(n.Got.Cluster.Reason)))
 		}
 	}
 	if line := replicationMode(nodes); line != "" {
-		a.println(normal, line)
+		a.say(normal, line)
 	}
 	if line := clusterVersion(nodes); line != "" {
-		a.println(normal, line)
+		a.say(normal, line)
 	}
 	if note := adminapi.AccountNote(nodes); note != "" {
-		a.println(normal, note)
+		a.say(normal, note)
 	}
 }
 
@@ -266,7 +269,7 @@ func (*keysCommand) Help() string {
 
 "gone" after an address means that the holder is disconnected but still holds the lock, as after stile acquire. A dash means that the node does not know the holder's name or address. After a failover, the new active node knows the name, but at first not the address. "breaking" in the column ENDS IN means that stile break --soft has stopped the renewals.
 
-Keys are never shortened. On a terminal, a key that is too long for its column has a line of its own, and long client names are shortened; in a pipe and with --json, they are not.
+Nothing is shortened or left out. If the table is wider than the terminal, some columns move below their row, and a long key gets a line of its own. In a pipe, each row is one line.
 
 A listing of more than 10,000 keys is printed page by page. Columns can get wider from one page to the next, and the header is repeated if a page needs a further column. If the node stops answering midway, the exit status is 125, and the JSON is left unfinished.`
 }
@@ -379,25 +382,18 @@ func best(ctx context.Context, api *adminapi.Client, q adminapi.Query) (*adminap
 	return b, pages, nil
 }
 
-// tableOfKeys returns the table for a page of keys. Its rows are appended to the given ones.
-func tableOfKeys(rows []shown.Row, keys []adminapi.Holding, now time.Time, with optionalColumns) *shown.Table {
+// tableOfKeys returns an empty table for keys.
+func tableOfKeys(with optionalColumns) *shown.Listing {
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
-	accounts, shares, values := with.accounts, with.shares, with.values
-	// optional appends the cells of the columns that only some listings have.
-	optional := func(cells []string, account, share, value string) []string {
-		if accounts {
-			cells = append(cells, account)
-		}
-		if shares {
-			cells = append(cells, share)
-		}
-		if values {
-			cells = append(cells, value)
-		}
-		return cells
+	return &shown.Listing{
+		Columns: with.appendTo(columns, "ACCOUNT", "SHARE", "VALUE"),
+		Spare:   []string{"VALUE", "ADDRESS", "ACCOUNT", "SHARE"},
+		Next:    []string{"HOLDER"},
 	}
-	t := newTable(optional(columns, "ACCOUNT", "SHARE", "VALUE")...)
-	t.Rows = slices.Grow(rows, len(keys))
+}
+
+// addKeys adds the rows for a page of keys.
+func addKeys(t *shown.Listing, keys []adminapi.Holding, now time.Time, with optionalColumns) {
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			endsIn := short(g.Until.Sub(now))
@@ -408,7 +404,7 @@ func tableOfKeys(rows []shown.Row, keys []adminapi.Holding, now time.Time, with 
 				key, strconv.FormatUint(g.Token, 10), orDash(g.Holder.Client), addrOf(g.Holder),
 				short(now.Sub(g.Since)), endsIn, waiting,
 			}
-			t.Add(normal, optional(cells, orDash(g.Account), shareOf(g.Share), orDash(g.RawValue()))...)
+			t.Add(normal, with.appendTo(cells, orDash(g.Account), shareOf(g.Share), orDash(g.RawValue()))...)
 		}
 		row(shown.Text(string(h.Key)), strconv.Itoa(h.Waiting), h.Grant)
 		for _, g := range h.Others {
@@ -423,13 +419,12 @@ func tableOfKeys(rows []shown.Row, keys []adminapi.Holding, now time.Time, with 
 				limit = short(w.Until.Sub(now))
 			}
 			cells := []string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit, ""}
-			t.Add(normal, optional(cells, "", shareOf(w.Share), "")...)
+			t.Add(normal, with.appendTo(cells, "", shareOf(w.Share), "")...)
 		}
 		if more := h.Waiting - len(h.Waiters); more > 0 && len(h.Waiters) > 0 {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
 		}
 	}
-	return t
 }
 
 // isShared reports whether a holder or a waiter of the key allows others beside it.

@@ -84,7 +84,11 @@ func (a *app) leftOut(api *adminapi.Client, errs []error) []string {
 }
 
 func (a *app) showOldSecrets(nodes []*adminapi.OldSecrets, closed bool) {
-	t := newTable("ACCOUNT", "CLIENT", "ADDRESS", "NODE", "OPEN FOR", "SECRET")
+	t := &shown.Listing{
+		Columns: []string{"ACCOUNT", "CLIENT", "ADDRESS", "NODE", "OPEN FOR", "SECRET"},
+		Spare:   []string{"NODE", "ADDRESS"},
+		Next:    []string{"CLIENT"},
+	}
 	total, listed := 0, 0
 	for _, n := range nodes {
 		total += n.Total
@@ -101,7 +105,7 @@ func (a *app) showOldSecrets(nodes []*adminapi.OldSecrets, closed bool) {
 		a.println(normal, "No connection uses an old secret.")
 		return
 	}
-	t.Draw(widthOf(a.Out), 0, a.println)
+	t.Draw(widthOf(a.Out), a.println)
 	if total > listed {
 		a.println(normal, fmt.Sprintf("and %d more", total-listed))
 	}

@@ -50,13 +50,11 @@ func widthOf(out io.Writer) int {
 	return unlimited
 }
 
-// newTable returns a table whose columns stay wide enough for a whole token.
-func newTable(columns ...string) *shown.Table {
-	t := &shown.Table{MinWidth: 24, WholeFirst: true}
-	for _, name := range columns {
-		t.Columns = append(t.Columns, shown.Column{Name: name, Flexible: true})
+// say prints a sentence, in lines that fit the terminal.
+func (a *app) say(style lipgloss.Style, text string) {
+	for _, line := range shown.Wrap(text, widthOf(a.Out)) {
+		a.println(style, line)
 	}
-	return t
 }
 
 func orDash(text string) string {

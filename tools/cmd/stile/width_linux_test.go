@@ -1,0 +1,66 @@
+package main
+
+import (
+	"io"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/creack/pty"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+// onTerminalOf returns what stile prints on a terminal of that width.
+func onTerminalOf(t *testing.T, width uint16, env []string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(stile, args...)
+	cmd.Env = append(append(cleanEnv(), env...), "NO_COLOR=1", "TERM=xterm")
+	tty, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 30, Cols: width})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = tty.Close() }()
+	out, _ := io.ReadAll(tty) // Linux ends it with an error
+	_ = cmd.Wait()            // stile status fails if it shows a problem
+	return strings.ReplaceAll(string(out), "\r", "")
+}
+
+func TestTablesFit80Columns(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "--replication", "sync")
+	env := c.env()
+	key, name := strings.Repeat("注文/", 12), strings.Repeat("n", 64)
+	acquire := func() string {
+		return strings.TrimSpace(run(t, env, "acquire", key, "--lease", "1m", "--name", name, "--share", "2", "--value", "10.0.0.7:8080").stdout)
+	}
+	ended := acquire()
+	run(t, env, "release", key, "--token", ended).want(t, 0)
+	held := acquire()
+	c.nodes[2].kill()
+	within(t, 10*time.Second, "the active node misses its peer", func() bool {
+		return strings.Contains(run(t, env, "status").stdout, "(reported by "+c.nodes[0].addr)
+	})
+	for command, cells := range map[string][]string{
+		"status":  {c.nodes[0].admin, "node: " + c.nodes[0].addr, "epoch: ", "release: ", "IN SYNC", "\n! " + c.nodes[2].admin},
+		"keys":    {key, held, name, "address: 127.0.0.1:", "value: 10.0.0.7:8080"},
+		"history": {key, ended, name, "released"},
+	} {
+		out := onTerminalOf(t, 80, env, command)
+		for line := range strings.SplitSeq(out, "\n") {
+			if shown.Width(line) > 80 {
+				t.Errorf("stile %s has a line of %d columns:\n%s", command, shown.Width(line), out)
+			}
+		}
+		for _, cell := range cells {
+			if !strings.Contains(out, cell) {
+				t.Errorf("stile %s lacks %q:\n%s", command, cell, out)
+			}
+		}
+	}
+	wide, piped := onTerminalOf(t, 300, env, "history", key[:3]), run(t, env, "history", key[:3])
+	if wide != piped.stdout+piped.stderr {
+		t.Errorf("a wide terminal shows\n%sand a pipe gets\n%s", wide, piped.stdout)
+	}
+}
