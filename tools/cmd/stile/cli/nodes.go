@@ -476,7 +476,9 @@ Without --soft, KEY is granted to the next waiter at once, as if the lease had e
 
 Exit status: 0 if the lock was broken; 1 if the lock was broken, but the standbys have not confirmed the break; 123 if KEY is not held with this token.
 
-The active node logs the break. This command always needs a secret: give --admin-secret-file, or --secret-file if the nodes have no separate admin secret. An account's secret can break only that account's locks.`
+The active node logs the break. This command always needs a secret: give --admin-secret-file, or --secret-file if the nodes have no separate admin secret. An account's secret can break only that account's locks.
+
+If the nodes have no secret, make sure that the holder is dead, and then run stile release KEY --token N instead.`
 }
 
 func (k *breakCommand) Run(a *app) error {
@@ -490,6 +492,9 @@ func (k *breakCommand) Run(a *app) error {
 		}
 	}
 	b, err := breakLock(a.ctx, api, adminapi.Key(k.Key), k.Token, k.Soft)
+	if e, ok := errors.AsType[*noSecretError](err); ok {
+		return k.adviseRelease(a, e)
+	}
 	if err != nil {
 		return err
 	}
@@ -596,6 +601,9 @@ func breakLock(ctx context.Context, api *adminapi.Client, key adminapi.Key, toke
 			return nil, failed(ExitLost, "%s is not held, so there is nothing to break", shown.Text(string(key)))
 		case "token":
 			return nil, failed(ExitLost, "%s is held with another token, %d: another client has it now. Check with `stile keys %s` before you break that", shown.Text(string(key)), e.Token, shown.Text(string(key)))
+		}
+		if hasNoSecret(e, api.Secret != "") {
+			return nil, &noSecretError{admin: addr, node: nodeAt(nodes, addr)}
 		}
 		unknownRoute := e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed
 		if soft && unknownRoute {

@@ -1,0 +1,47 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A node without secrets refuses a break. The command that stile advises instead works as printed.
+func TestBreakWithoutASecretAdvisesARelease(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for _, test := range []struct {
+		key        string
+		env, flags []string
+		want       string
+	}{
+		{"orders/42", n.env(), nil, "stile release orders/42 --token N"},
+		{"it's$HOME*;é", n.env(), []string{"--soft"}, `stile release 'it'\''s$HOME*;é' --token N`},
+		{"-k", nil, []string{"--admin", n.admin}, "stile release --token N --addrs " + n.addr + " -- -k"},
+		{"a\xff1", n.env(), []string{"--admin-secret-file", secretFile(t, "not-needed")}, `stile release $'a\3771' --token N`},
+	} {
+		token := strings.TrimSpace(run(t, n.env(), "acquire", "--lease", "1h", "--", test.key).stdout)
+		r := run(t, test.env, slices.Concat([]string{"break", "--yes", "--token", token}, test.flags, []string{"--", test.key})...)
+		r.want(t, 125, "nothing was broken", "Make sure that the holder is dead", "Don't restart")
+		if strings.Contains(r.stderr, "has no --soft") != slices.Contains(test.flags, "--soft") {
+			t.Errorf("with %q: %s", test.flags, r.stderr)
+		}
+		line := regexp.MustCompile(`stile release .*`).FindString(r.stderr)
+		if strings.Replace(line, token, "N", 1) != test.want {
+			t.Fatalf("the advice is %q, want %q", line, test.want)
+		}
+		shell := exec.Command("bash", "-c", line)
+		shell.Env = slices.Concat(cleanEnv(), test.env, []string{"PATH=" + filepath.Dir(stile) + ":" + os.Getenv("PATH")})
+		out, err := shell.CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: %v: %s", line, err, out)
+		}
+	}
+	run(t, n.env(), "keys").want(t, 0, "No key is held.")
+}
