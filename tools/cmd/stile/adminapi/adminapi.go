@@ -589,7 +589,11 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 	})
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return shortError(ctx, addr, err, timeout)
+		short := shortError(ctx, addr, err, timeout) // before the probe, which may use up the timeout
+		if c.isClientPort(ctx, req.URL, err) {
+			return fmt.Errorf("%s: %w", addr, ErrClientPort)
+		}
+		return short
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/alecthomas/kong"
@@ -66,5 +67,9 @@ func (h *handoffCommand) Run(a *app) error {
 			return err
 		}
 	}
-	return failed(ExitNoServer, "no active node answered:\n  %s\nAdd the admin address of the active node to --admin, or see in the log of a standby why it can't forward the request.", lines(tried, "  "))
+	hint := "Add the admin address of the active node to --admin, or see in the log of a standby why it can't forward the request."
+	if slices.ContainsFunc(tried, isClientPort) {
+		hint = clientPortHint
+	}
+	return failed(ExitNoServer, "no active node answered:\n  %s\n%s", lines(tried, "  "), hint)
 }

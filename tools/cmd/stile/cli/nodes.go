@@ -115,11 +115,18 @@ func adminHint(errs []error) (status int, hint string) {
 			return ExitFailure, "Correct the address in --admin or STILE_ADMIN_ADDRS, or the TLS flags."
 		}
 	}
+	if slices.ContainsFunc(errs, isClientPort) {
+		return ExitNoServer, clientPortHint
+	}
 	if !slices.ContainsFunc(errs, func(err error) bool { return !adminapi.TimedOut(err) }) {
 		return ExitNoServer, "Is the process or its machine stopped, or does the network drop packets? Or are --admin or STILE_ADMIN_ADDRS wrong?"
 	}
 	return ExitNoServer, "Is a node running, and are --admin or STILE_ADMIN_ADDRS right? They have the --admin addresses of the nodes, not those for clients."
 }
+
+const clientPortHint = "--admin and STILE_ADMIN_ADDRS take the admin port, 5626 by default. The client port, 5625 by default, belongs in --addrs or STILE_ADDRS."
+
+func isClientPort(err error) bool { return errors.Is(err, adminapi.ErrClientPort) }
 
 func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	t := &shown.Listing{
