@@ -40,9 +40,14 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		}
 	}
 	for _, kv := range environ {
-		name, _, _ := strings.Cut(kv, "=")
-		if !strings.HasPrefix(name, "STILE_") || slices.Contains(mine, name) ||
-			slices.Contains(OfServers, name) || ofKubernetes.MatchString(name) {
+		name, value, _ := strings.Cut(kv, "=")
+		if !strings.HasPrefix(name, "STILE_") || slices.Contains(OfServers, name) {
+			continue
+		}
+		if slices.Contains(mine, name) || ofKubernetes.MatchString(name) {
+			if warning := warningAboutValue(name, value); warning != "" {
+				fmt.Fprintf(stderr, "stile: warning: %s\n", warning)
+			}
 			continue
 		}
 		for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
@@ -54,6 +59,10 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		}
 		if slices.ContainsFunc(mine, func(known string) bool { return isTypoOf(name, known) }) {
 			return fmt.Errorf("the environment has %s, but there is no such setting%s", shown.Text(name), didYouMean(name, mine))
+		}
+		if g, guessed := guessOf(name); guessed {
+			fmt.Fprintf(stderr, "stile: warning: %s\n", g.warning(name))
+			continue
 		}
 		fmt.Fprintf(stderr, "stile: warning: %s is ignored, because this version has no such setting. Unless it is for a newer stiled%s\n", shown.Text(name), didYouMean(name, mine))
 	}
@@ -84,18 +93,24 @@ func checkBlank(flags []*kong.Flag) error {
 	return nil
 }
 
-// didYouMean names the closest known name, if one is close.
+// didYouMean names the variable that was meant, if only one can be.
 func didYouMean(name string, known []string) string {
-	best, at := "", 4
+	if g, guessed := guessOf(name); guessed {
+		return ": " + g.question()
+	}
+	var near []string
 	for _, k := range known {
-		if d := distance(name, k); d < at {
-			best, at = k, d
+		// Two edits turn a short name into an unrelated one, like TTL into TLS.
+		isLong := len(k) > len("STILE_TLS_CERT")
+		isNear := isTypoOf(name, k) || isLong && distance(name, k) == 2
+		if isNear && !slices.Contains(near, k) {
+			near = append(near, k)
 		}
 	}
-	if best == "" {
+	if len(near) != 1 {
 		return ": unset it; stile --help and stiled --help list all variables"
 	}
-	return fmt.Sprintf(": did you mean %s?", best)
+	return fmt.Sprintf(": did you mean %s?", near[0])
 }
 
 // distance is the number of single-byte edits between a and b.
