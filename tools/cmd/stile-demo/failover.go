@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,17 +43,18 @@ func failover(ctx context.Context, ns *rig.Cluster) error {
 		step("%d grants so far, no call has failed", done.Load())
 	}
 	count()
-	step("kill -9 of node 1")
-	ns.Node(1).Kill()
-	if err := waitActive(ns, 2); err != nil {
+	step("kill -9 of node 0")
+	first := ns.Nodes()[0]
+	first.Kill()
+	if err := waitActive(ns, 1); err != nil {
 		return err
 	}
 	count()
-	step("node 1 is started again; it becomes active when it has the whole table")
-	if err := ns.Node(1).Start(); err != nil {
+	step("node 0 is started again; it becomes active when it has the whole table")
+	if err := first.Start(); err != nil {
 		return err
 	}
-	if err := waitActive(ns, 1); err != nil {
+	if err := waitActive(ns, 0); err != nil {
 		return err
 	}
 	count()
@@ -69,14 +69,15 @@ func failover(ctx context.Context, ns *rig.Cluster) error {
 	return nil
 }
 
+// waitActive waits for the node with this id, which counts from 0 as in Stile. The rig counts from 1.
 func waitActive(ns *rig.Cluster, id int) error {
-	if _, err := ns.WaitActive(id, rig.Patience); err != nil {
+	n := ns.Nodes()[id]
+	if _, err := ns.WaitActive(n.ID, rig.Patience); err != nil {
 		return err
 	}
-	s, err := ns.Node(id).Status()
+	s, err := n.Status()
 	if err == nil {
-		reason, _, _ := strings.Cut(s.Cluster.Reason, ";") // the rest counts nodes from 0
-		step("node %d is active: %s", id, reason)
+		step("node %d is active: %s", id, s.Cluster.Reason)
 	}
 	return err
 }

@@ -61,10 +61,10 @@ func demo(ctx context.Context, stiled string) error {
 	if err := nodes.StartAll(); err != nil {
 		return fmt.Errorf("%w: run `make build` first", err)
 	}
-	for _, n := range nodes.Nodes() {
-		step("node %d listens on %s", n.ID, n.Listen)
+	for id, n := range nodes.Nodes() {
+		step("node %d listens on %s", id, n.Listen)
 	}
-	if err := waitActive(nodes, 1); err != nil {
+	if err := waitActive(nodes, 0); err != nil {
 		return err
 	}
 	addrs := nodes.Addrs()
@@ -91,9 +91,9 @@ func demo(ctx context.Context, stiled string) error {
 	say("6. The end", "On SIGTERM the active node hands off its role if another node is left. Each node",
 		"answers all waiting clients, and exits with status 0.")
 	c.Close()
-	for _, n := range nodes.Nodes() {
+	for id, n := range nodes.Nodes() {
 		if status, err := n.Stop(rig.Patience); err != nil || status != 0 {
-			return fmt.Errorf("node %d stopped badly: status %d, %v", n.ID, status, err)
+			return fmt.Errorf("node %d stopped badly: status %d, %v", id, status, err)
 		}
 	}
 	step("done")
