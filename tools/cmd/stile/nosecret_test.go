@@ -45,3 +45,12 @@ func TestBreakWithoutASecretAdvisesARelease(t *testing.T) {
 	}
 	run(t, n.env(), "keys").want(t, 0, "No key is held.")
 }
+
+func TestBreakOnANodeWithOnlyAccounts(t *testing.T) {
+	t.Parallel()
+	secret := secretFile(t, "of-billing")
+	n := startNode(t, "--accounts-file", secretFile(t, "billing: {secret-file: "+secret+", keys: b/}"))
+	token := strings.TrimSpace(run(t, n.env(), "acquire", "b/k", "--secret-file", secret).stdout)
+	run(t, n.env(), "break", "b/k", "--yes", "--token", token).want(t, 125, "the secret of the holder's account with --secret-file")
+	run(t, n.env(), "break", "b/k", "--yes", "--token", token, "--secret-file", secret).want(t, 0, "b/k is broken")
+}

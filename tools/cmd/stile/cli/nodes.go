@@ -610,7 +610,7 @@ func breakLock(ctx context.Context, api *adminapi.Client, key adminapi.Key, toke
 			return nil, failed(ExitLost, "%s is held with another token, %d: another client has it now. Check with `stile keys %s` before you break that", shown.Text(string(key)), e.Token, shown.Text(string(key)))
 		}
 		if hasNoSecret(e, api.Secret != "") {
-			return nil, &noSecretError{admin: addr, node: nodeAt(nodes, addr)}
+			return nil, noSecretAt(ctx, api, nodes, addr)
 		}
 		unknownRoute := e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed
 		if soft && unknownRoute {

@@ -2,8 +2,11 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
+	"net/netip"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -36,14 +39,35 @@ func hasNoSecret(e *adminapi.Error, sentSecret bool) bool {
 	return e.Code == "forbidden" && (!sentSecret || strings.Contains(e.Message, "has none"))
 }
 
-// nodeAt returns the address for clients of the node with this admin address, "" if it is unknown.
-func nodeAt(nodes []adminapi.Answer[adminapi.Status], admin string) string {
+// noSecretAt describes the node without secrets that has this admin address.
+func noSecretAt(ctx context.Context, api *adminapi.Client, nodes []adminapi.Answer[adminapi.Status], admin string) error {
+	accounts, err := api.Accounts(ctx, admin, "")
+	if err == nil && len(accounts.Accounts) > 0 { // a release would need a secret, too
+		return failed(ExitFailure, "nothing was broken: the node at %s has no admin secret, so give the secret of the holder's account with --secret-file", admin)
+	}
+	e := &noSecretError{admin: admin}
 	for _, n := range nodes {
 		if n.Addr == admin && n.Got != nil {
-			return n.Got.Addr
+			e.node = reachable(n.Got.Addr, admin)
 		}
 	}
-	return ""
+	return e
+}
+
+// reachable gives the address of a node that listens on all interfaces the host of its admin address.
+func reachable(node, admin string) string {
+	addr, err := netip.ParseAddrPort(node)
+	if err != nil || !addr.Addr().IsUnspecified() {
+		return node
+	}
+	if !strings.Contains(admin, "://") {
+		admin = "http://" + admin
+	}
+	u, err := url.Parse(admin)
+	if err != nil {
+		return node
+	}
+	return net.JoinHostPort(u.Hostname(), strconv.Itoa(int(addr.Port())))
 }
 
 // adviseRelease names the command that frees the key without a secret.
