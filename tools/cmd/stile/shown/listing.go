@@ -169,8 +169,12 @@ func (l *Listing) movedLines(cells []string, width int) []string {
 		return nil
 	}
 	margin := strings.Repeat(" ", indent)
-	labelled[0] = margin + labelled[0]
-	return fill(labelled, gap, margin, width)
+	var parts []string
+	for _, text := range labelled {
+		parts = append(parts, Wrap(text, width-indent)...)
+	}
+	parts[0] = margin + parts[0]
+	return fill(parts, gap, margin, width)
 }
 
 // Wrap breaks a text into lines of at most width, and indents all but the first. It breaks only at
