@@ -16,7 +16,7 @@ func TestHistory(t *testing.T) {
 	t.Parallel()
 	a, b := startNode(t), startNode(t)
 	both := []string{"STILE_ADMIN_ADDRS=" + a.admin + "," + b.admin + ",http://" + a.admin}
-	run(t, both, "history").want(t, 0, "no such grant that has ended since 2", "stile keys")
+	run(t, both, "history").want(t, 0, "no lock that has ended since 2", "stile keys")
 	run(t, a.env(), "lock", "job", "--name", "ann", "--value", "\x1b[2J\xff", "true").want(t, 0)
 	run(t, b.env(), "lock", "job\xff", "--name", "bob", "true").want(t, 0)
 	run(t, b.env(), "lock", "other", "true").want(t, 0)

@@ -30,7 +30,8 @@ func TestLongKey(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
-	lines := strings.Split(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "\n")
+	table, _, _ := strings.Cut(strings.ReplaceAll(string(out), "\r", ""), "\n\n") // a note may follow
+	lines := strings.Split(strings.TrimSpace(table), "\n")
 	if len(lines) != 4 || lines[2] != key || !strings.HasPrefix(lines[1], "door ") || strings.Index(lines[3], token) != strings.Index(lines[0], "TOKEN") {
 		t.Fatalf("it is shown as\n%s", strings.Join(lines, "\n"))
 	}

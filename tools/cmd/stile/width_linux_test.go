@@ -38,6 +38,7 @@ func TestTablesFit80Columns(t *testing.T) {
 	ended := acquire()
 	run(t, env, "release", key, "--token", ended).want(t, 0)
 	held := acquire()
+	run(t, env, "once", "nightly", "--every", "1h", "--", "true").want(t, 0) // its record has a long value
 	c.nodes[2].kill()
 	within(t, 10*time.Second, "the active node misses its peer", func() bool {
 		return strings.Contains(run(t, env, "status").stdout, "(reported by "+c.nodes[0].addr)
@@ -63,4 +64,24 @@ func TestTablesFit80Columns(t *testing.T) {
 	if wide != piped.stdout+piped.stderr {
 		t.Errorf("a wide terminal shows\n%sand a pipe gets\n%s", wide, piped.stdout)
 	}
+}
+
+func TestWhatALoneNodeShowsAtFirst(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	env := n.env()
+	run(t, env, "status").want(t, 0, "\nIt is a single node: there is no standby")
+	run(t, env, "history").want(t, 0, "The nodes remember no lock that has ended since 2")
+	run(t, env, "history", "a/").want(t, 0, `no lock with the prefix "a/" that`)
+	run(t, env, "history", "a", "--exact").want(t, 0, `no lock on the key "a" that`)
+	run(t, env, "acquire", "door").want(t, 0)
+	run(t, env, "keys", "a/").want(t, 0, `No key is held that begins with "a/".`)
+	within(t, 10*time.Second, "a terminal explains gone", func() bool {
+		return strings.Contains(onTerminalOf(t, 80, env, "keys"), `"gone" means that the holder has disconnected`)
+	})
+	piped := run(t, env, "keys").stdout
+	if strings.Count(piped, "\n") != 2 {
+		t.Errorf("a pipe gets more than the table:\n%s", piped)
+	}
+	run(t, nil, "--help").want(t, 0, "[flags]\n\nExamples, ", "\n    stile lock backup -- ./backup.sh ")
 }

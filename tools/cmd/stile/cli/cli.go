@@ -59,18 +59,18 @@ type CLI struct {
 	Acquire acquireCommand `cmd:"" help:"Acquire KEY and print the token. The lock lasts until its release or the end of its lease."`
 	Keep    keepCommand    `cmd:"" help:"Renew the lease of KEY."`
 	Release releaseCommand `cmd:"" help:"Release KEY."`
-	Holder  holderCommand  `cmd:"" help:"Print the token and the value of the holder of KEY."`
+	Holder  holderCommand  `cmd:"" help:"Print the token of the holder of KEY, and its --value."`
 	KeyOf   keyOfCommand   `cmd:"" help:"Print the key for any text, such as a name with spaces or a long URL."`
 
-	Status  statusCommand  `cmd:"" help:"Show each node's role with the reason, and all problems."`
+	Status  statusCommand  `cmd:"" help:"Show which node is active, and any problems."`
 	Keys    keysCommand    `cmd:"" help:"Show held keys, their holders and their waiters."`
 	History historyCommand `cmd:"" help:"Show who held keys lately, and how each grant ended."`
-	Break   breakCommand   `cmd:"" help:"Force-release KEY, whose holder hangs."`
+	Break   breakCommand   `cmd:"" help:"Take KEY away from a holder that hangs or has died."`
 	Handoff handoffCommand `cmd:"" help:"Make another node active, without stopping any node."`
 	Top     topCommand     `cmd:"" help:"Show a live view of nodes and keys."`
 	Bench   benchCommand   `cmd:"" help:"Put load on the servers, check every answer, and measure."`
 
-	Accounts   accountsCommand   `cmd:"" help:"Show the quotas of accounts, and their use."`
+	Accounts   accountsCommand   `cmd:"" help:"Show the quotas of accounts, and how much of each is in use."`
 	OldSecrets oldSecretsCommand `cmd:"" help:"Show the connections that use an old secret of an account, or close them."`
 
 	Completion completionCommand `cmd:"" help:"Print the completions for a shell."`
@@ -127,9 +127,15 @@ func failed(status int, format string, args ...any) error {
 	return &exitError{status: status, err: fmt.Errorf(format, args...)}
 }
 
-const description = `The command line of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens.
+const description = `Examples, with a node (stiled) running on this machine:
 
-STILE_ADDRS names the servers, STILE_ADMIN_ADDRS their admin addresses. Each variable has a flag, which overrides it.
+    stile lock backup -- ./backup.sh    # run a command under the lock "backup"
+    stile keys                          # see who holds locks, and who waits
+    stile status                        # check the nodes
+
+stile is the command line of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens. A KEY is the name of a lock. You don't have to create it first.
+
+For nodes on other machines, set STILE_ADDRS to their addresses for clients, and STILE_ADMIN_ADDRS to their admin addresses. Each variable has a flag, which overrides it. In the description of a flag, a value in parentheses is the default.
 
 Exit statuses of all commands: 121 the lock was busy, 122 no server, 123 the lock is not held or was lost, 125 any other failure of stile, such as wrong usage, a refused secret or certificate, a key that the account may not use, or a quota or limit that is reached.`
 

@@ -54,7 +54,7 @@ func (k *historyCommand) Run(a *app) error {
 			Errors []string `json:"errors"`
 		}{h, missing})
 	} else {
-		a.showHistory(h)
+		k.show(a, h)
 	}
 	if len(missing) > 0 {
 		a.warn("grants may be missing, as not every node gave its history:\n  %s", strings.Join(missing, "\n  "))
@@ -65,11 +65,22 @@ func (k *historyCommand) Run(a *app) error {
 	return err
 }
 
-func (a *app) showHistory(h adminapi.History) {
+// subject names what the command has looked for.
+func (k *historyCommand) subject() string {
+	switch {
+	case k.Exact:
+		return "lock on the key " + strconv.Quote(k.Prefix)
+	case k.Prefix != "":
+		return "lock with the prefix " + strconv.Quote(k.Prefix)
+	}
+	return "lock"
+}
+
+func (k *historyCommand) show(a *app, h adminapi.History) {
 	grants := h.Grants
 	if len(grants) == 0 {
-		a.println(normal, "The nodes remember no such grant that has ended since "+h.Since.Local().Format(time.DateTime)+".")
-		a.println(normal, "stile keys lists those that are still held.")
+		a.say(normal, "The nodes remember no "+k.subject()+" that has ended since "+h.Since.Local().Format(time.DateTime)+".")
+		a.say(normal, "`stile keys` lists the locks that are still held.")
 		return
 	}
 	accounts := slices.ContainsFunc(grants, func(g adminapi.EndedGrant) bool { return g.Account != "" })

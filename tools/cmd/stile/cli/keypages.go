@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,6 +51,8 @@ func (c optionalColumns) appendTo(cells []string, account, share, value string) 
 // keyTable prints pages as one table.
 type keyTable struct {
 	a       *app
+	prefix  string
+	hasGone bool // a holder so far is disconnected
 	columns optionalColumns
 	table   *shown.Listing // nil: no header is printed yet
 }
@@ -59,9 +62,26 @@ func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
 	if len(page.Keys) > 0 {
 		k.draw(out, page.Keys, at)
 	} else if last && k.table == nil {
-		_, _ = fmt.Fprintln(out, "No key is held.") // Flush returns the error
+		_, _ = fmt.Fprintln(out, k.noKey()) // Flush returns the error
+	}
+	k.hasGone = k.hasGone || slices.ContainsFunc(page.Keys, hasGoneHolder)
+	if last && k.hasGone && onTerminal(k.a.Out) {
+		_, _ = fmt.Fprintf(out, "\n%s\n", strings.Join(shown.Wrap(goneNote, widthOf(k.a.Out)), "\n"))
 	}
 	return out.Flush() == nil
+}
+
+const goneNote = `"gone" means that the holder has disconnected, but still holds the lock.`
+
+func hasGoneHolder(h adminapi.Holding) bool {
+	return h.Holder.Gone || slices.ContainsFunc(h.Others, func(g adminapi.Grant) bool { return g.Holder.Gone })
+}
+
+func (k *keyTable) noKey() string {
+	if k.prefix == "" {
+		return "No key is held."
+	}
+	return fmt.Sprintf("No key is held that begins with %q.", k.prefix)
 }
 
 func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time) {

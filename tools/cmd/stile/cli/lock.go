@@ -54,7 +54,9 @@ func (*lockCommand) Help() string {
 
 The lock covers the command and every process that it starts, which together are the job. To start a daemon that keeps running without the lock, use setsid -f.
 
-Ctrl+C interrupts the job. When the job has exited, stile releases KEY and stops the calling script too, even if the command handled the signal. Ctrl+Z suspends the job and stile, so the lease is not renewed. Type fg soon, because the job is ended before the lease expires.
+Ctrl+C interrupts the job. When the job has exited, stile releases KEY and stops the calling script too, even if the command handled the signal. The exception is a wrapper that takes Ctrl+C for a terminal of its own, such as script or ssh -t: stile then sees only its exit status, so the calling script goes on.
+
+Ctrl+Z suspends the job and stile, so the lease is not renewed. Type fg soon, because the job is ended before the lease expires.
 
 If you send a signal to stile, it passes the signal on to the whole job. A signal that was ignored when stile started, as under nohup, stays ignored. If you suspend only the command (kill -STOP), stile keeps the lock.
 

@@ -25,9 +25,11 @@ type statusCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*statusCommand) Help() string {
-	return `The first table lists the nodes given in --admin. The second table shows each node's view of its peers. Below are each node's role with the reason, the replication mode, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
+	return `The first table lists the nodes given in --admin. In a cluster, a second table shows each node's view of the other nodes, its peers. Below are each node's role with the reason, the replication mode, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
 
-READY is the result of /readyz: a standby is ready when it has the complete lock table. REPLICATING means that NODE sends its changes to PEER, which as a rule only the active node does. IN SYNC appears in sync and quorum mode, and shows whether the standby keeps up with the active node.
+ADMIN is the node's admin address, and NODE is its address for clients. The active node serves clients, and a standby redirects them. READY is the result of /readyz: a standby is ready when it has the complete lock table. HELD counts the held keys, and WAITING the requests that wait for them. EPOCH rises when a node becomes active, which keeps tokens rising. The cluster version says which features all nodes have, and matters only in an upgrade.
+
+LAG counts the changes that PEER has not applied yet. REPLICATING means that NODE sends its changes to PEER, which as a rule only the active node does. IN SYNC appears in sync and quorum mode, and shows whether the standby keeps up with the active node.
 
 Exit status: 0 if all nodes of --admin answered and are ready, one of them serves, and there is no problem; 1 if there is a problem, 122 if no node answered, 125 if the nodes refused the request. In a rolling restart, check the exit status before you stop each node.`
 }
@@ -190,6 +192,9 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 			a.say(normal, fmt.Sprintf("%s is %s: %s", n.Got.Addr, n.Got.RoleName(), shown.Text(n.Got.Cluster.Reason)))
 		}
 	}
+	if len(nodes) == 1 && nodes[0].Got != nil && peers.Empty() {
+		a.say(normal, "It is a single node: there is no standby to take over if it stops.")
+	}
 	if line := replicationMode(nodes); line != "" {
 		a.say(normal, line)
 	}
@@ -272,7 +277,9 @@ type keysCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*keysCommand) Help() string {
-	return `The list comes from the active node, through a standby if necessary. If the active node does not answer, it comes from a standby, which does not know the holders' addresses.
+	return `ENDS IN is the rest of the lease, which the holder can renew. A row with "waiting" in place of a token is a waiter, in the order of the queue. Its times say how long it has waited, and when it gives up.
+
+The list comes from the active node, through a standby if necessary. If the active node does not answer, it comes from a standby, which does not know the holders' addresses.
 
 "gone" after an address means that the holder is disconnected but still holds the lock, as after stile acquire. A dash means that the node does not know the holder's name or address. After a failover, the new active node knows the name, but at first not the address. "breaking" in the column ENDS IN means that stile break --soft has stopped the renewals.
 
@@ -303,7 +310,7 @@ func (k *keysCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	var out keyPrinter = &keyTable{a: a}
+	var out keyPrinter = &keyTable{a: a, prefix: k.Prefix}
 	if k.JSON {
 		out = &keyJSON{a: a}
 	}
