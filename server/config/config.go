@@ -75,7 +75,7 @@ type Config struct {
 	Insecure   bool   `help:"Allow the node to listen on addresses other than loopback without a secret or certificate. Anyone who reaches the port can then acquire and release locks, and join the cluster."`
 
 	AccountsFile  string   `placeholder:"FILE" help:"YAML file that defines accounts, each with its own secret or certificate, key prefixes and quotas. The secret in --secret-file keeps all permissions."`
-	AuditLog      string   `placeholder:"FILE" help:"File to which the node appends a line of JSON whenever a lock ends or a request is refused."`
+	AuditLog      string   `placeholder:"FILE" help:"File to which the node appends a line of JSON whenever a lock ends or a request is refused, or off for no audit log. Default: off."`
 	AuditPrefixes []string `placeholder:"PREFIX,…" help:"Write only keys with these prefixes to the audit log. Default: all keys."`
 	History       string   `default:"on" enum:"on,off" help:"Whether the node remembers recent holders for stile history, /history and the status page: on or off. Turning it off saves CPU time and does not affect the audit log. Default: ${default}."`
 
@@ -225,9 +225,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	if err := old.apply(&c, ctx, &from); err != nil {
 		return nil, from.explain(err)
 	}
-	if c.Admin == "off" {
-		c.Admin = ""
-	}
+	c.applyOff()
 	// The result of these commands must not depend on files and names that only a start needs.
 	if c.Check != "" && c.Check != CheckConfig {
 		return &c, nil
@@ -245,8 +243,10 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	if err := c.checkPaths(parser.Model, "FILE"); err != nil {
 		return nil, from.explain(err)
 	}
+	c.warnOfWord("--state-dir", c.StateDir)
+	c.warnOfWord("--audit-log", c.AuditLog)
 	if err := c.check(); err != nil {
-		return nil, from.explain(err)
+		return nil, from.explain(explainOff(parser.Model, err))
 	}
 	counts, warnings := from.environment(parser.Model)
 	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, environ))
