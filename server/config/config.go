@@ -213,7 +213,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		err = Temporary{err} // --config can't be read
 	}
 	if err != nil {
-		return nil, from.explain(err)
+		return nil, from.explain(explainUnknownFlag(parser.Model, err))
 	}
 	if c.Version {
 		fmt.Fprintln(out, buildinfo.Line("stiled"))
@@ -249,7 +249,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		return nil, from.explain(explainOff(parser.Model, err))
 	}
 	counts, warnings := from.environment(parser.Model)
-	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, environ))
+	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(ctx, &from, environ))
 	if c.Check == CheckConfig {
 		c.Warnings = append(c.Warnings, c.checkWarnings()...)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -106,7 +105,8 @@ func (f yamlFile) validate(app *kong.Application) error {
 		case !slices.Contains(names, key) && node.Kind == yaml.MappingNode:
 			return wrong(line, "there is no setting %q with nested ones%s", key, notNested(key, names))
 		case !slices.Contains(names, key):
-			return wrong(line, "there is no setting %q%s", key, didYouMean(key, names))
+			meant := suggest(key, names)
+			return wrong(line, "there is no setting %q%s", key, meant.question(meant.setting))
 		case strings.HasPrefix(node.Tag, "!") && !strings.HasPrefix(node.Tag, "!!"):
 			return wrong(line, "%q has the YAML tag %s, which would be ignored: write the value itself, in quotes if it begins with !", key, node.Tag)
 		case key == "peers" && peersInComment.MatchString(node.LineComment):
@@ -159,87 +159,9 @@ func yamlValue(node *yaml.Node) string {
 	return strings.Join(entries, ",")
 }
 
-// ofClients are variables that only Stile's clients use.
-var ofClients = []string{"STILE_ADDRS", "STILE_ADMIN_ADDRS", "STILE_KEY", "STILE_TOKEN", "STILE_NAME", "STILE_RETRY_FOR", "STILE_TLS"}
-
-// sharedWithClients are variables of nodes that clients use too.
-var sharedWithClients = []string{"STILE_SECRET_FILE", "STILE_ADMIN_SECRET_FILE", "STILE_TLS_CERT", "STILE_TLS_KEY", "STILE_TLS_CA"}
-
-// ofKubernetes matches the variables that Kubernetes sets in each pod for a service
-// named stile.
-var ofKubernetes = regexp.MustCompile(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
-
-// checkEnviron refuses unknown STILE_… variables: a typo would otherwise go unnoticed.
-func checkEnviron(app *kong.Application, environ []string) error {
-	var known []string
-	for _, flag := range app.Flags {
-		known = append(known, flag.Envs...)
-	}
-	for _, kv := range environ {
-		name, _, _ := strings.Cut(kv, "=")
-		if !strings.HasPrefix(name, "STILE_") || slices.Contains(known, name) ||
-			slices.Contains(ofClients, name) || ofKubernetes.MatchString(name) {
-			continue
-		}
-		return fmt.Errorf("the environment has %s, but there is no such setting%s", name, didYouMean(name, known))
-	}
-	return nil
-}
-
-// ignoredVariables returns warnings about variables that look like settings of a node, and are none.
-func (c *Config) ignoredVariables(app *kong.Application, environ []string) (warnings []string) {
-	for _, kv := range environ {
-		name, value, _ := strings.Cut(kv, "=")
-		meant := strings.Replace(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "STILED_", "STILE_", 1)
-		_, alsoSet := os.LookupEnv(meant)
-		if !alsoSet && slices.ContainsFunc(app.Flags, func(f *kong.Flag) bool { return slices.Contains(f.Envs, meant) }) {
-			warnings = append(warnings, fmt.Sprintf("%s in the environment is ignored: the setting is %s", name, meant))
-		}
-		if name == "STILE_TLS" && c.TLSCert == "" && slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(value)) {
-			warnings = append(warnings, "STILE_TLS in the environment is for clients, and this node does not use TLS: give --tls-cert and --tls-key")
-		}
-	}
-	return warnings
-}
-
 func flagNames(app *kong.Application) (names []string) {
 	for _, flag := range app.Flags {
 		names = append(names, flag.Name)
 	}
 	return names
-}
-
-// didYouMean suggests the most similar known name, if there is one.
-func didYouMean(name string, known []string) string {
-	best, at := "", 4
-	for _, k := range known {
-		if d := distance(name, k); d < at {
-			best, at = k, d
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return fmt.Sprintf(": did you mean %s?", best)
-}
-
-// distance returns the number of single-byte edits between a and b.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j+1]+1, row[j]+1)
-		}
-	}
-	return row[len(b)]
 }
