@@ -60,11 +60,22 @@ func (s *Server) changer(h http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case len(s.cfg.Secrets.All()) == 0:
-			fail(w, http.StatusForbidden, "forbidden", "breaking a lock, moving the role or closing connections needs a secret, and this node has none: start it with --admin-secret-file (or --secret-file)")
+			fail(w, http.StatusForbidden, "forbidden", withoutSecret(r.URL.Path))
 		case s.authorized(w, r, false):
 			h(w, r)
 		}
 	})
+}
+
+// withoutSecret says what to do about a change that a node without secrets refuses. For a stuck
+// lock, a restart is the wrong first advice: it can free every other lock too.
+func withoutSecret(path string) string {
+	const restart = "restart the node with --admin-secret-file (or --secret-file); a node without peers loses all locks at a restart, unless it runs in quorum mode"
+	if path != "/break" && path != softBreakPath {
+		return "moving the active role or closing connections needs a secret, and this node has none: " + restart
+	}
+	return "breaking a lock needs a secret, and this node has none. You can free the lock with `stile release KEY --token TOKEN`, " +
+		"but only if its holder is dead: a holder that still runs would work at the same time as the next holder. To allow breaks, " + restart
 }
 
 // authorized checks the secret, and responds with an error if it is missing or wrong.

@@ -596,10 +596,14 @@ function makeKey(k) {
     key: element('bdi', 'key', ...keyNodes(k)), count: element('span', 'count'), facts: element('span', 'facts'), line: element('span', 'line'),
     token: element('dd', 'mono'), holder: element('dd', 'mono'), since: element('dd'), until: element('dd'),
     owned: element('dt', '', 'Account'), account: element('dd', 'mono'),
-    stuck: element('dt', '', 'If it is stuck'), command: element('dd', 'mono command'),
+    stuck: element('dt', '', 'If it is stuck'), remedies: element('dd'),
+    breakCommand: element('p', 'mono command'), releaseCommand: element('p', 'mono command'),
     valued: element('dt', '', 'Value'), value: element('dd', 'mono'),
     sharing: element('dt', '', 'Shared with'), others: element('dd', 'mono'), queue: element('ol', 'queue'), rest: element('p', 'soft'),
   };
+  p.remedies.append(p.breakCommand,
+    element('p', 'soft', 'A break needs a secret. If the node has none, release the lock, but only if its holder is dead. A holder that still runs would work at the same time as the next holder.'),
+    p.releaseCommand);
   p.line.setAttribute('aria-hidden', 'true'); // the list below has the same for screen readers
   p.queue.tabIndex = 0;
   p.queue.setAttribute('aria-label', 'Queue for this key');
@@ -607,7 +611,7 @@ function makeKey(k) {
   const details = element('details', '', element('summary', '', p.key, p.count, p.facts, p.line),
     element('div', 'detail', full, element('dl', '',
       element('dt', '', 'Held by'), p.holder, p.owned, p.account, element('dt', '', 'Token'), p.token,
-      element('dt', '', 'Since'), p.since, element('dt', '', 'Lease ends'), p.until, p.valued, p.value, p.sharing, p.others, p.stuck, p.command), p.queue, p.rest));
+      element('dt', '', 'Since'), p.since, element('dt', '', 'Lease ends'), p.until, p.valued, p.value, p.sharing, p.others, p.stuck, p.remedies), p.queue, p.rest));
   details.addEventListener('toggle', () => { if (details.open) unfold(li, true); });
   li.append(details);
   li.of = k.key_hex === undefined ? { key: k.key } : { key_hex: k.key_hex };
@@ -671,10 +675,10 @@ async function unfold(li, atOnce) {
   }
 }
 
-// breakCommand is for the operator's shell, as this page changes nothing. A key that may not be what it looks like is left out.
-function breakCommand(k) {
+// command is for the operator's shell, as this page changes nothing. A key that may not be what it looks like is left out.
+function command(verb, k) {
   const key = /^[!-~]+$/.test(k.key ?? '') ? `'${k.key.replace(/['\\]/g, "'\\$&'")}'` : 'KEY';
-  return `stile break --soft --token ${k.token_text} -- ${key}`;
+  return `stile ${verb} --token ${k.token_text} -- ${key}`;
 }
 
 function drawDetail(li, k, e) {
@@ -688,8 +692,9 @@ function drawDetail(li, k, e) {
   p.owned.hidden = p.account.hidden = !k.account;
   set(p.account, k.account ?? '');
   set(p.token, k.token_text);
-  p.stuck.hidden = p.command.hidden = Boolean(k.record || k.breaking);
-  set(p.command, breakCommand(k));
+  p.stuck.hidden = p.remedies.hidden = Boolean(k.record || k.breaking);
+  set(p.breakCommand, command('break --soft', k));
+  set(p.releaseCommand, command('release', k));
   set(p.since, clock(k.since));
   set(p.until, clock(k.until));
   p.valued.hidden = p.value.hidden = !k.value && !k.value_hex;
