@@ -30,7 +30,7 @@ func starting(l *net.TCPListener, accepts net.Listener, patience time.Duration, 
 		ReadHeaderTimeout: patience, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/healthz" {
-				http.Error(w, "not ready: the node starts, and reads its state directory", http.StatusServiceUnavailable)
+				http.Error(w, "not ready: the node is starting and reading its state directory", http.StatusServiceUnavailable)
 				return
 			}
 			_, _ = io.WriteString(w, "ok\n")

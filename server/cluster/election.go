@@ -118,7 +118,7 @@ func (m *Member) standbyRules() {
 // finishJoining makes a joining node a standby.
 func (m *Member) finishJoining() {
 	if m.role == Joining {
-		m.role, m.why = Standby, "another node is active, or comes first"
+		m.role, m.why = Standby, "" // the status says whether another node is active
 	}
 }
 
@@ -250,9 +250,17 @@ func (m *Member) decide() {
 			c.stored = false
 		}
 	default:
-		m.becomeActive(c.epoch, c.start, false, "no other node was active, and this one was next")
+		m.becomeActive(c.epoch, c.start, false, m.whyElected())
 		m.resolveSplitBrain() // a standby may have other changes, so no client is served before
 	}
+}
+
+// whyElected is the reason of a node that becomes active without a handoff.
+func (m *Member) whyElected() string {
+	if len(m.peers) == 0 {
+		return "it is the only node"
+	}
+	return "no other node was active, and this node had the highest priority of the eligible nodes"
 }
 
 // choose returns which of the reachable nodes should become active, and the most

@@ -222,8 +222,10 @@ func (m *Member) activeStored(why purpose, e replication.Epoch, start uint32, er
 	}
 	m.learn(e)
 	m.do().UseEpoch(e, start, why == toReserve)
-	m.log(slog.LevelInfo, "took an epoch", slog.Uint64("epoch", uint64(e.N)), slog.String("reason", map[purpose]string{
-		toOvertake: "a higher one was known", toReserve: "to have one ahead of need", toRenew: "a node came without an epoch file",
+	m.log(slog.LevelInfo, "stored a new epoch for fencing tokens", slog.Uint64("epoch", uint64(e.N)), slog.String("reason", map[purpose]string{
+		toOvertake: "another node knows a higher epoch",
+		toReserve:  "the next epoch is always reserved in advance",
+		toRenew:    "a node has joined without an epoch file, which is normal at its first start",
 	}[why]))
 }
 

@@ -46,7 +46,7 @@ func (m *Member) Status() Status {
 		v.Reason = "it can't store epochs, so it can't become active"
 	case v.Reason != "":
 	case m.role == Joining:
-		v.Reason = "it waits until each peer has answered or timed out"
+		v.Reason = "it is waiting until each peer has answered or timed out"
 	case v.Active >= 0:
 		v.Reason = "another node is active"
 	default:

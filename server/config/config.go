@@ -31,7 +31,7 @@ import (
 // Config has a node's settings, validated by Parse. With DiscardLog, ForceNewCluster,
 // or a Check that asks a running node, they are not validated.
 type Config struct {
-	File kong.ConfigFlag `name:"config" placeholder:"FILE" help:"Read settings from this YAML file: one flag name per line, without the dashes."`
+	File kong.ConfigFlag `name:"config" placeholder:"FILE" help:"Read settings from this YAML file, which has lines such as max-lease: 1h."`
 
 	Listen    string `default:"127.0.0.1:5625" placeholder:"HOST:PORT" help:"Address on which the node listens for clients and other nodes. Port 0 means any free port. Default: ${default}."`
 	Advertise string `placeholder:"HOST:PORT" help:"Address at which clients and other nodes reach this node, if it differs from --listen."`
@@ -96,10 +96,10 @@ type Config struct {
 	LogLevel  string `default:"info" enum:"debug,info,warn,error" help:"Lowest level to log: debug, info, warn or error. Default: ${default}."`
 	LogFormat string `default:"text" enum:"text,json" help:"Format of log lines: text or json. Default: ${default}."`
 
-	DiscardLog      bool `env:"-" xor:"repair" help:"Quorum mode: move the log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the others."`
-	ForceNewCluster bool `env:"-" xor:"repair" help:"Quorum mode, when a majority is lost for good: make this stopped node found a new cluster with its locks at its next start, and exit. Changes that it has not received are lost."`
+	DiscardLog      bool `env:"-" xor:"repair" help:"In quorum mode, move the Raft log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the other nodes."`
+	ForceNewCluster bool `env:"-" xor:"repair" help:"In quorum mode, recover from the permanent loss of a majority: prepare this stopped node to form a new cluster with its locks at its next start, and exit. Changes that the node has not received are lost."`
 
-	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Check and exit. config, or no value: validate the settings, secrets, certificates and accounts, print warnings, and exit with 0 if they are valid. It opens no port and writes no file. The other values check the node that runs on this machine with the same --admin and --tls-cert, print the result, and exit with 0 if it succeeds, otherwise 1. healthz: the process responds. readyz: clients are served or redirected. active: this node serves them itself."`
+	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Run a check and exit. Without a value, or with config, validate the settings, secrets, certificates and accounts, without opening a port or writing a file. The other values ask the node that runs on this machine with the same --admin and --tls-cert: healthz passes if the process responds, readyz if the node serves or redirects clients, and active if the node serves clients itself. The exit status is 0 if the check passes, and 1 if the running node fails it."`
 	Version bool   `env:"-" help:"Print the version and exit."`
 
 	// The secrets from the files above, nil without the file. Reload replaces them.
@@ -159,6 +159,17 @@ type Temporary struct{ Err error }
 func (t Temporary) Error() string { return t.Err.Error() }
 func (t Temporary) Unwrap() error { return t.Err }
 
+// description is the beginning of the help.
+const description = `Run a node of Stile, a lock server with fair (FIFO) locks, leases and fencing tokens. For example:
+
+	stiled                            # serve clients on 127.0.0.1:5625
+	stiled --replication quorum       # also keep the locks across restarts
+	stiled --config stiled.yaml       # read the settings from a file
+
+You can give each setting as a flag (--max-lease), as an environment variable (STILE_MAX_LEASE) or in the file (max-lease). Flags override the environment, which overrides the file.
+
+For tests, "stiled test-server" runs throwaway nodes on free ports. See "stiled test-server --help".`
+
 // Parse reads the settings. What it prints (--help, --version) goes to out.
 func Parse(args []string, out io.Writer) (*Config, error) {
 	return parseWith(args, out, os.Environ(), kong.DefaultEnvars("STILE"))
@@ -177,9 +188,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	done := false
 	parser, err := kong.New(&c,
 		kong.Name("stiled"),
-		kong.Description("The node of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens.\n\n"+
-			"Every flag can also be set as STILE_… in the environment (--max-lease is STILE_MAX_LEASE) and in the file given with --config. Flags override the environment, which overrides the file.\n\n"+
-			"For tests, stiled test-server runs throwaway nodes on free ports: see stiled test-server --help."),
+		kong.Description(description),
 		kong.Embed(&old),
 		kong.Writers(out, out),
 		kong.Exit(func(int) { done = true }),
@@ -300,7 +309,7 @@ func (c *Config) check() error {
 		return err
 	}
 	if _, err := os.Stat(c.StateDir); err != nil && c.Replication == "quorum" && !filepath.IsAbs(c.StateDir) {
-		c.Warnings = append(c.Warnings, "--state-dir "+c.StateDir+" is relative and new: a start from another working directory does not find its locks; give an absolute path")
+		c.Warnings = append(c.Warnings, "--state-dir "+c.StateDir+" is a relative path, so the node won't find its locks if you start it from another working directory: give an absolute path")
 	}
 	if c.StateDir, err = filepath.Abs(c.StateDir); err != nil {
 		return fmt.Errorf("--state-dir: %w", err)

@@ -89,7 +89,7 @@ func TestOptionalFileWithALeftover(t *testing.T) {
 func TestRelativeStateDirInQuorumMode(t *testing.T) {
 	clean(t)
 	t.Chdir(t.TempDir())
-	warns(t, "stile-state is relative and new", "--replication=quorum")
+	warns(t, "stile-state is a relative path", "--replication=quorum")
 	for _, dir := range []string{".", filepath.Join(t.TempDir(), "new")} {
 		if c := parse(t, "--replication=quorum", "--state-dir", dir); len(c.Warnings) > 0 {
 			t.Errorf("%s: %q", dir, c.Warnings)

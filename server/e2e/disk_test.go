@@ -40,7 +40,7 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 	quorum := []string{"--replication=quorum"}
 	dir := t.TempDir()
 	n := startIn(t, dir, quorum...)
-	n.waitFor("moved the log")
+	n.waitFor("moved the Raft log")
 	n.dial().acquire("kept", "3600")
 	before := size(t, firstFile(dir))
 	n.dial().acquire("lost", "3600")
@@ -70,7 +70,7 @@ func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
 	for _, removed := range [][]string{{"wal", "last-write"}, {"wal/*", "log", "last-write"}, {"wal", "log/*", "last-write"}} {
 		dir := t.TempDir()
 		n := startIn(t, dir, "--replication=quorum")
-		n.waitFor("moved the log")
+		n.waitFor("moved the Raft log")
 		n.kill()
 		for _, pattern := range removed {
 			paths, _ := filepath.Glob(filepath.Join(dir, pattern))
@@ -89,7 +89,7 @@ func TestMemberLosesItsEnd(t *testing.T) {
 	t.Parallel()
 	c := startQuorum(t)
 	for _, p := range c.nodes {
-		p.waitFor("moved the log")
+		p.waitFor("moved the Raft log")
 	}
 	c.end(2, syscall.SIGKILL)
 	before := size(t, firstFile(c.dirs[1]))
@@ -123,7 +123,7 @@ func TestFilesAreCleanedUp(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			n := startIn(t, dir, "--replication=quorum")
-			n.waitFor("moved the log")
+			n.waitFor("moved the Raft log")
 			n.dial().acquire("before", "3600")
 			must(t, clean(firstFile(dir)))
 			n.dial().acquire("after", "3600")
@@ -146,7 +146,7 @@ func TestLongLogIsCleanedUp(t *testing.T) {
 	key := func(i int) string { return fmt.Sprintf("%0250d", i) }
 	dir := t.TempDir()
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the log")
+	n.waitFor("moved the Raft log")
 	ask := func(step int, answer string) {
 		c := n.dial()
 		for first := 0; first < keys; first += depth * step {
@@ -182,7 +182,7 @@ func TestRepairAsRoot(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the log")
+	n.waitFor("moved the Raft log")
 	n.kill()
 	each := func(f func(path string, info os.FileInfo) error) {
 		must(t, filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {

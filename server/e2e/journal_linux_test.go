@@ -25,8 +25,8 @@ func TestPrioritiesInTheJournal(t *testing.T) {
 		redirected bool
 		want       string
 	}{
-		{"a failed start", "--log-format=text", false, `<3>time=\S+ level=ERROR msg="stiled ends"`},
-		{"as JSON", "--log-format=json", false, `<3>\{.*"stiled ends"`},
+		{"a failed start", "--log-format=text", false, `<3>time=\S+ level=ERROR msg="stiled failed"`},
+		{"as JSON", "--log-format=json", false, `<3>\{.*"stiled failed"`},
 		{"a wrong setting", "--log-format=xml", false, `<3>stiled: `},
 		{"a passed check", "--check", false, `<6>\w`},
 		{"output that goes elsewhere", "--log-format=text", true, `time=\S+ level=ERROR`},

@@ -77,7 +77,7 @@ func TestWrongSettings(t *testing.T) {
 
 func TestHelpAndVersion(t *testing.T) {
 	t.Parallel()
-	for flag, part := range map[string]string{"--version": "stiled ", "--help": "--state-dir", "-h": "STILE_STATE_DIR"} {
+	for flag, part := range map[string]string{"--version": "stiled ", "--help": "stiled --config stiled.yaml", "-h": "STILE_STATE_DIR"} {
 		p := stiledOnce(t, nil, flag)
 		stdout := p.Cmd.Stdout.(*strings.Builder).String()
 		if status := p.Cmd.ProcessState.ExitCode(); status != 0 || !strings.Contains(stdout, part) || p.stderr() != "" {
@@ -90,7 +90,7 @@ func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 	dir := t.TempDir()
-	refusesToStart(t, stiled, dir, 1, []string{"--listen", n.addr}, "--listen "+n.addr, "in use")
+	refusesToStart(t, stiled, dir, 1, []string{"--listen", n.addr}, "--listen "+n.addr+": bind: ", "in use", "may be another stiled")
 	refusesToStart(t, stiled, dir, 1, []string{"--admin", n.admin}, "--admin "+n.admin, "in use", "--admin=off")
 	if _, err := os.Stat(filepath.Join(dir, "epoch")); err == nil {
 		t.Error("a start that failed took an epoch")

@@ -133,7 +133,7 @@ func TestSecondSignalEndsItAtOnce(t *testing.T) {
 			n := start(t, "--stop-timeout=1h")
 			clog(n)
 			n.signal(syscall.SIGTERM)
-			n.waitFor("stiled stops")
+			n.waitFor("stiled is stopping")
 			time.Sleep(sameSignal + 50*time.Millisecond)
 			n.signal(sig)
 			begin := time.Now()

@@ -100,7 +100,7 @@ func TestTerminal(t *testing.T) {
 				p.waitFor("continues in the background")
 			}
 			reloads()
-			if log := p.stderr(); strings.Contains(log, "stiled stops") {
+			if log := p.stderr(); strings.Contains(log, "stiled is stopping") {
 				t.Errorf("it stops:\n%s", log)
 			}
 		})

@@ -118,7 +118,7 @@ func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 			}
 			n.kill()
 			restart("upgraded")
-			n.waitFor("moved the log")
+			n.waitFor("moved the Raft log")
 			wantOnlyOnVolume(t, dir)
 
 			must(t, os.Remove(firstFile(dir)))
@@ -134,7 +134,7 @@ func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 			n.kill()
 			repair(t, 0, filepath.Join(dir, "wal", "discarded-"), "--discard-log", "--state-dir="+dir)
 			n = startIn(t, dir, quorum)
-			n.waitFor("moved the log")
+			n.waitFor("moved the Raft log")
 			next("kept")
 			wantOnlyOnVolume(t, dir)
 		})
@@ -147,7 +147,7 @@ func TestLogWhoseVolumeIsMissing(t *testing.T) {
 	unmounted := t.TempDir()
 	dir := withVolume(t, unmounted, "empty")
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the log")
+	n.waitFor("moved the Raft log")
 	n.dial().acquire("kept", "3600")
 	n.kill()
 	refusesToStart(t, stiled, unmounted, 1, []string{"--replication=quorum"}, "missing or empty", "mount it and start the node again")
@@ -184,7 +184,7 @@ func TestMemberWithAVolumeDiscardsItsLog(t *testing.T) {
 		c.start(i)
 	}
 	for _, p := range c.nodes {
-		p.waitFor("moved the log")
+		p.waitFor("moved the Raft log")
 	}
 	c.end(2, syscall.SIGKILL)
 	before := size(t, firstFile(c.dirs[1]))

@@ -28,5 +28,5 @@ func (rt *Runtime) warnOfHeldLocks() {
 	if len(cfg.PeerList) > 1 {
 		hint = hintForCluster
 	}
-	rt.node.cfg.Log.Warn("stopping with locks and without a successor", slog.Int("held", held), slog.String("hint", hint))
+	rt.node.cfg.Log.Warn("stopping while locks are held", slog.Int("held", held), slog.String("hint", hint))
 }

@@ -24,7 +24,7 @@ func (m *Member) found(conf *pb.ConfState) {
 	m.setStorage(state)
 	m.restart()
 	m.begin()
-	m.log(slog.LevelInfo, "founded a cluster", slog.String("peers", m.list))
+	m.log(slog.LevelInfo, "formed a new cluster", slog.String("peers", m.list))
 }
 
 // foundIfNew founds the cluster when every other listed node says that it is empty. The first node of

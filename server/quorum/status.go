@@ -127,7 +127,7 @@ func (m *Member) whyNoLeader() string {
 	case m.clients.redirected():
 		return "another node is active, and sends this node no changes"
 	case m.hasMajority():
-		return "it waits for the election of an active node"
+		return "it is waiting for the election of an active node"
 	case incompatible:
 		return "it reaches no majority: a peer runs, but is incompatible"
 	case empty > 0:
@@ -152,7 +152,7 @@ func (m *Member) whyNoCluster() string {
 				"or after --force-new-cluster for every node of --peers", p.id)
 		}
 	}
-	return "it waits for an active node that lists it, or for every node of --peers to begin a new cluster"
+	return "it is waiting for all nodes in --peers to start and form a new cluster, or for an existing cluster to add it"
 }
 
 // Engine returns the state of the consensus, for the simulator.

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 // one alone.
 func TestSimulation(t *testing.T) {
 	simulate(t, Options{Mode: "priority"}, *runs, 2000,
-		"this node is active: no other node was active, and this one was next",
+		"this node is active: no other node was active, and this node had the highest priority of the eligible nodes",
 		"this node is active: the active node handed off its role",
 		"this node is no longer active: a node of higher priority is back",
 		"this node is no longer active: it is stopping",
@@ -39,9 +39,9 @@ func TestSimulation(t *testing.T) {
 		"this node does not become active: its epoch can't be stored",
 		"not becoming active: an incompatible peer answers and may be active",
 		"this node was paused",
-		"took an epoch: a higher one was known",
-		"took an epoch: to have one ahead of need",
-		"took an epoch: a node came without an epoch file",
+		"stored a new epoch for fencing tokens: another node knows a higher epoch",
+		"stored a new epoch for fencing tokens: the next epoch is always reserved in advance",
+		"stored a new epoch for fencing tokens: a node has joined without an epoch file, which is normal at its first start",
 		"merged another active node's lock table", "merge interrupted", "merged a standby's lock table",
 		"this node is no longer active: it keeps stalling or losing its links", "outages by a sick node",
 		"sleepers", "confirmed grants checked", "copies dropped: the other side granted the key",

@@ -399,7 +399,7 @@ function drawActive(e) {
   } else if (c.active >= 0) {
     const a = c.peers.find((p) => p.id === c.active);
     head = `Node ${c.active}${a ? ', ' + a.addr + ',' : ''} is active`;
-    why = `This is node ${c.id}, a ${c.role}. It redirects clients to node ${c.active}, whose page shows why that is active.`;
+    why = `This is node ${c.id}, a ${c.role}. It redirects clients to node ${c.active}.`;
     if (!c.complete) { why += ' It has no complete copy of the lock table yet.'; good = false; }
   } else {
     head = 'No active node is known';
@@ -431,16 +431,15 @@ function drawAccount(e) {
   set($('account'), e.account ? `Keys and numbers are those of account ${e.account}. Rates and problems of the node need the read secret.` : '');
 }
 
+// lagOf says how far a node that is not active is behind.
 function lagOf(e, n) {
   const c = e.cluster;
   if (n.self) {
-    if (c.role === 'active') return 'none: it is active';
-    if (c.syncing) return 'receives a snapshot';
+    if (c.syncing) return 'receiving a snapshot';
     if (c.lag === undefined) return 'no complete copy yet';
     return c.lag === 0 ? 'none' : count(c.lag, 'record', 'records');
   }
   if (!n.reachable) return 'unknown';
-  if (n.role === 'active') return 'none: it is active';
   if (c.role !== 'active') return 'see the active node’s page';
   if (!n.replicating || n.lag === undefined) return 'no complete copy yet';
   if (n.lag === 0) return 'none';
@@ -455,16 +454,17 @@ function nodesOf(e) {
 
 function drawNodes(e) {
   const c = e.cluster;
-  set($('nodes-note'), `${c.peers.length ? 'as seen by this one, highest priority first; ' : ''}replication mode ${e.replication ?? 'unknown'}; cluster version ${e.cluster_version}`);
+  set($('nodes-note'), `${c.peers.length ? 'as seen by this node, highest priority first; ' : ''}replication mode ${e.replication ?? 'unknown'}; cluster version ${e.cluster_version}`);
   lists($('nodes'), nodesOf(e), (n) => n.id, () => {
     const li = element('li');
     li.parts = {
       name: element('span'), role: element('span'), marks: element('span', 'soft'), addr: element('p', 'addr mono'),
-      release: element('dd'), epoch: element('dd'), lag: element('dd'), link: element('dd'), linkName: element('dt', '', 'Connection'),
+      release: element('dd'), epoch: element('dd'), lag: element('dd'), lagName: element('dt', '', 'Lag'),
+      link: element('dd'), linkName: element('dt', '', 'Connection'),
     };
     const p = li.parts;
     li.append(element('h3', '', p.name, p.role, p.marks), p.addr, element('dl', '',
-      element('dt', '', 'Epoch'), p.epoch, element('dt', '', 'Lag'), p.lag, p.linkName, p.link, element('dt', '', 'Release'), p.release));
+      element('dt', '', 'Epoch'), p.epoch, p.lagName, p.lag, p.linkName, p.link, element('dt', '', 'Release'), p.release));
     return li;
   }, (li, n) => {
     const p = li.parts;
@@ -480,8 +480,9 @@ function drawNodes(e) {
     set(p.marks, marks.join(', '));
     set(p.addr, n.addr);
     set(p.epoch, epochOf(n.epoch) || 'unknown');
+    p.lag.hidden = p.lagName.hidden = role === 'active';
     set(p.lag, lagOf(e, n));
-    set(p.release, (n.release || 'unknown') + (n.max_cluster_version ? `, up to cluster version ${n.max_cluster_version}` : ''));
+    set(p.release, (n.release || 'unknown') + (n.max_cluster_version ? `, supports up to cluster version ${n.max_cluster_version}` : ''));
     p.link.hidden = p.linkName.hidden = Boolean(n.self);
     const silent = n.silent_s === undefined ? 'no heartbeat yet' : `heartbeat ${duration(n.silent_s)} ago`;
     const fault = n.cause ? `${n.addr}: ${n.cause}` : n.problem;
@@ -714,7 +715,7 @@ function drawDetail(li, k, e) {
   }, (row, w) => {
     replace(row.parts.who, who(w));
     const limit = w.until ? `gives up in ${duration(seconds(e.time, w.until))}` : 'no limit';
-    set(row.parts.when, `waits for ${duration(seconds(w.since, e.time))}, ${limit}`);
+    set(row.parts.when, `waiting for ${duration(seconds(w.since, e.time))}, ${limit}`);
   });
   const more = k.waiting - waiters.length;
   set(p.rest, more > 0 ? `and ${number(more)} more waiting` : k.waiting ? '' : 'No client waits.');
@@ -823,12 +824,12 @@ function drawHistory() {
   // A record that was broken is listed twice.
   lists($('ended'), grants, (g) => `${g.token} ${g.ended} ${idOf(g)}`, makeEnded, () => {});
   const such = prefix ? ' with this prefix' : '';
-  let none = `This node remembers no ended grant of a key${such}.`;
+  let none = `This node remembers no past holder of any key${such}.`;
   if (!current) none = hexProblem() ? 'Correct the prefix to search.' : 'Searching…';
   else if (current.error) none = `No history: ${current.error}.`;
   set($('history-empty'), none);
   $('history-empty').hidden = grants.length > 0;
-  set($('history-note'), `ended grants of keys${such}, seen by this node${current?.more ? `: the latest ${mostEnded}; “stile history” shows more` : ''}`);
+  set($('history-note'), `past holders of keys${such}, seen by this node${current?.more ? `: the latest ${mostEnded}; “stile history” shows more` : ''}`);
 }
 
 // ---- Changes
@@ -849,6 +850,8 @@ function notePeers(before, event) {
   }
   peerChanges.length = Math.min(peerChanges.length, 20);
 }
+
+const roleChanges = { joining: 'This node began to join the cluster', candidate: 'This node became a candidate' };
 
 const fewChanges = 6;
 let allChanges = false;
@@ -873,7 +876,7 @@ function drawChanges(e) {
     time.dateTime = c.time;
     const li = element('li', c.kind === 'role' ? c.role : c.kind, time);
     if (c.kind === 'role') {
-      li.append(element('b', '', `This node became ${c.role}`), `: ${c.reason}`);
+      li.append(element('b', '', roleChanges[c.role] ?? `This node became ${c.role}`), `: ${c.reason}`);
     } else if (c.kind === 'active') {
       const peer = e.cluster.peers.find((p) => p.addr === c.active);
       li.append(element('b', '', `${peer ? `Node ${peer.id}, ${c.active},` : c.active} is active`));

@@ -106,7 +106,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	defer lines.Close(logAtExit)
 	log := logger(cfg, lines, stderr)
 	if err := serve(cfg, log, lines); err != nil {
-		log.Error("stiled ends", slog.Any("error", err))
+		log.Error("stiled failed", slog.Any("error", err))
 		return statusOf(err)
 	}
 	return exitOK
@@ -159,11 +159,11 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		case err := <-n.Failed():
 			return fmt.Errorf("can't go on: %w", err)
 		case s := <-signals:
-			log.Info("stiled stops", slog.String("signal", s.String()))
+			log.Info("stiled is stopping", slog.String("signal", s.String()))
 			running = false
 		case <-hangups:
 			if term.closed() {
-				log.Info("stiled stops", slog.String("signal", "SIGHUP: its terminal was closed"))
+				log.Info("stiled is stopping", slog.String("signal", "SIGHUP: its terminal was closed"))
 				running = false
 				break
 			}
@@ -177,7 +177,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		for time.Since(first) < sameSignal {
 			s = <-signals
 		}
-		log.Warn("stiled exits at once", slog.String("signal", s.String()))
+		log.Warn("stiled got a second signal, and exits without a graceful shutdown", slog.String("signal", s.String()))
 		lines.Close(logAtExit)
 		os.Exit(exitFailure)
 	}()

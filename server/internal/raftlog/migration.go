@@ -36,7 +36,7 @@ func (w *Writer) migrate() error {
 			return err
 		}
 		w.dir.Store(new(w.files.dir))
-		w.logger.Info("moved the log", slog.String("dir", w.files.dir))
+		w.logger.Info("moved the Raft log to its permanent location", slog.String("dir", w.files.dir))
 	}
 	if version >= versions.LogOnDisk && !w.wal.WritesAhead() {
 		return w.wal.WriteAhead(writeAhead)

@@ -131,7 +131,7 @@ func (l *Log) reportDamage(logger *slog.Logger) {
 // establishIdentity gives an empty log an identity, and checks that of any other.
 func (l *Log) establishIdentity(cfg Config) error {
 	if l.state.ID == 0 {
-		cfg.Logger.Info("created an empty log", slog.String("dir", l.files.dir))
+		cfg.Logger.Info("created an empty Raft log", slog.String("dir", l.files.dir))
 		l.state.ID = quorum.NewID(cfg.Peers[cfg.Self].ID, rand.Uint64())
 		err := errors.Join(l.wal.Append(0, quorum.AppendID(nil, l.state.ID)), l.files.SyncFile(wal.MarkName))
 		if err != nil {

@@ -135,7 +135,7 @@ func TestTheLogMigratesWhenTheClusterVersionAllows(t *testing.T) {
 		}
 		r.Append(1, r.batch)
 		r.want("a write with space ahead", "written measured")
-		if moves := strings.Count(r.logged.String(), "moved the log"); moves != 1 {
+		if moves := strings.Count(r.logged.String(), "moved the Raft log"); moves != 1 {
 			r.t.Errorf("the log was moved %d times", moves)
 		}
 	})

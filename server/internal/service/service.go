@@ -13,6 +13,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/stile-lock/stile/server/admin"
@@ -81,7 +82,7 @@ func (s *Service) start(host Host) error {
 		}
 	}
 	// Open the ports first, so that a failure uses up no epoch.
-	const freeAddress = "give a free address of this machine"
+	const freeAddress = "give another address of this machine"
 	if l == nil {
 		if l, err = s.listen("--listen", cfg.Listen, freeAddress); err != nil {
 			return err
@@ -149,6 +150,13 @@ func (s *Service) start(host Host) error {
 func (s *Service) listen(flag, addr, advice string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
+		var failed *net.OpError
+		if errors.As(err, &failed) {
+			err = failed.Err // without the address, which the message has
+		}
+		if errors.Is(err, syscall.EADDRINUSE) {
+			advice = "stop the program that uses the port, which may be another stiled, or " + advice
+		}
 		return nil, fmt.Errorf("can't listen on %s %s: %w; %s", flag, addr, err, advice)
 	}
 	s.atClose(func() { _ = l.Close() })
