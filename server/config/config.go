@@ -58,7 +58,7 @@ type Config struct {
 	MaxClusterVersion int `default:"0" help:"Highest cluster version that this node allows. Set it during an upgrade so that you can roll back. Default: 0, which means no limit."`
 
 	MaxConnections   int `default:"10000" help:"Maximum number of connections. Default: ${default}."`
-	MaxHeld          int `default:"10000000" help:"Maximum number of held locks. Each holder of a semaphore or read lock counts as one lock. The node also refuses new locks when it is short of memory or disk space. Default: ${default}."`
+	MaxHeld          int `default:"10000000" help:"Maximum number of held locks. Each holder of a semaphore or read lock counts as one lock. The node also refuses new locks when it is short of memory or, in quorum mode, when no majority of the nodes has disk space for them. Default: ${default}."`
 	MaxWaiters       int `default:"1000000" help:"Maximum number of waiting requests for all keys together. Default: ${default}."`
 	MaxWaitersPerKey int `default:"200000" help:"Maximum number of waiting requests for one key. Keep it well above --max-unanswered, or a single connection can fill a key's queue. Default: ${default}."`
 	MaxWatchers      int `default:"100000" help:"Maximum number of requests that are watching for a key's holder to change. Default: ${default}."`
