@@ -70,12 +70,16 @@ func TestWhatALoneNodeShowsAtFirst(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	env := n.env()
-	run(t, env, "status").want(t, 0, "\nIt is a single node: there is no standby")
+	run(t, env, "status").want(t, 0, " is active: it is the only node\n")
 	run(t, env, "history").want(t, 0, "The nodes remember no lock that has ended since 2")
 	run(t, env, "history", "a/").want(t, 0, `no lock with the prefix "a/" that`)
 	run(t, env, "history", "a", "--exact").want(t, 0, `no lock on the key "a" that`)
 	run(t, env, "acquire", "door").want(t, 0)
-	run(t, env, "keys", "a/").want(t, 0, `No key is held that begins with "a/".`)
+	run(t, env, "keys", "a/").want(t, 0, "No key is held.\n")
+	none := onTerminalOf(t, 80, env, "keys", "a/")
+	if none != "No key is held that begins with \"a/\".\n" {
+		t.Errorf("a terminal shows %q", none)
+	}
 	within(t, 10*time.Second, "a terminal explains gone", func() bool {
 		return strings.Contains(onTerminalOf(t, 80, env, "keys"), `"gone" means that the holder has disconnected`)
 	})

@@ -77,8 +77,9 @@ func hasGoneHolder(h adminapi.Holding) bool {
 	return h.Holder.Gone || slices.ContainsFunc(h.Others, func(g adminapi.Grant) bool { return g.Holder.Gone })
 }
 
+// noKey names the prefix only on a terminal, because scripts may compare the sentence.
 func (k *keyTable) noKey() string {
-	if k.prefix == "" {
+	if k.prefix == "" || !onTerminal(k.a.Out) {
 		return "No key is held."
 	}
 	return fmt.Sprintf("No key is held that begins with %q.", k.prefix)

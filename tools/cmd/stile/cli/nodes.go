@@ -192,9 +192,6 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 			a.say(normal, fmt.Sprintf("%s is %s: %s", n.Got.Addr, n.Got.RoleName(), shown.Text(n.Got.Cluster.Reason)))
 		}
 	}
-	if len(nodes) == 1 && nodes[0].Got != nil && peers.Empty() {
-		a.say(normal, "It is a single node: there is no standby to take over if it stops.")
-	}
 	if line := replicationMode(nodes); line != "" {
 		a.say(normal, line)
 	}
