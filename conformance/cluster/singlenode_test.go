@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	stopWarning    = "stopping with locks and without a successor"
+	stopWarning    = "stopping while locks are held"
 	singleNodeCure = "set --replication quorum, which also works with a single node"
 	clusterCure    = "restart one node at a time"
 )

@@ -64,5 +64,5 @@ func TestAnAccountSeesItsKeysAndHistory(t *testing.T) {
 	p.do(enter("#prefix", "billing/<"))
 	p.shows("#ended li:only-child", "june")
 	p.do(enter("#prefix", "payroll/"))
-	p.shows("#history-empty", "no ended grant of a key with this prefix")
+	p.shows("#history-empty", "no past holder of any key with this prefix")
 }

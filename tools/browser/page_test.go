@@ -83,11 +83,11 @@ func TestFailover(t *testing.T) {
 		p.shows("#nodes", addr(1), addr(2), addr(3), "Node 0 active", "Node 1 standby", "Node 2 standby")
 		p.shows("#empty", "No key is held.")
 	}
-	one.shows("#active-reason", "no other node was active, and this one was next")
+	one.shows("#active-reason", "no other node was active, and this node had the highest priority of the eligible nodes")
 	one.shows("#changes", "This node became active")
 	two.shows("#changes", "Node 0, "+addr(1)+", is active")
 	two.shows("#nodes li:nth-child(2)", "this node", "Lag none")
-	two.shows("#nodes li:nth-child(1)", "Release ", ", up to cluster version ")
+	two.shows("#nodes li:nth-child(1)", "Release ", ", supports up to cluster version ")
 	two.shows("#nodes-note", "; cluster version ")
 	one.picture("empty")
 

@@ -23,7 +23,7 @@ func TestStandby(t *testing.T) {
 	}
 	p.do(click("#list li:first-child summary"))
 	p.shows("#list .detail", "Held by see the active node’s page")
-	p.shows("#list .queue", "waits for", "no limit")
+	p.shows("#list .queue", "waiting for", "no limit")
 	if line := p.text("#list .queue"); strings.Contains(line, "known") || eval[int](p, `document.querySelectorAll('#list .queue li').length`) != 5 {
 		t.Errorf("the line is %s", line)
 	}
