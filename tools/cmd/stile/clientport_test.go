@@ -31,3 +31,10 @@ func TestAdminAddressOnTheClientPort(t *testing.T) {
 	check("https://"+secure.addr, slices.Concat(withCA, []string{"--tls-cert", mine, "--tls-key", mineKey})...)
 	run(t, nil, "status", "--admin", plain.admin+","+secure.addr).want(t, 1, "! "+secure.addr+": this is a client port")
 }
+
+func TestClientAddressOnTheAdminPort(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	r := run(t, nil, "lock", "k", "--addrs", n.admin, "--retry-for", "0s", "--", "true")
+	r.want(t, 122, "the server speaks HTTP, like a node's admin port", "belongs in --admin or STILE_ADMIN_ADDRS")
+}

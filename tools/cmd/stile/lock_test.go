@@ -553,7 +553,7 @@ func TestWhyNotRenewed(t *testing.T) {
 		return run(t, append(n.env(), "STILE_SECRET_FILE="+secret), "lock", "other", "true").status == 0
 	})
 	cut()
-	p.end(t, 10*time.Second).result().want(t, 123, "could not be renewed", addr, "unauthorized", "--secret-file")
+	p.end(t, 10*time.Second).result().want(t, 123, "could not be renewed (--lease is ", addr, "unauthorized", "--secret-file")
 }
 
 // A job that is shielded from signals stays so, as under flock(1).

@@ -118,6 +118,10 @@ func TestLeaseIsCut(t *testing.T) {
 	if r.want(t, 0); !strings.Contains(r.stderr, say) {
 		t.Errorf("%q", r.stderr)
 	}
+	r = run(t, n.env(), "once", "job", "--every", "30s", "--lease", "1h", "--", "true")
+	if r.want(t, 0); strings.Count(r.stderr, say) != 1 {
+		t.Errorf("%q", r.stderr)
+	}
 	r = run(t, n.env(), "lock", "k", "--lease", "1m", "--", "true")
 	if r.want(t, 0); r.stderr != "" {
 		t.Errorf("%q", r.stderr)

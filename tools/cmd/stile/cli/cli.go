@@ -351,6 +351,9 @@ func noServer(text string, e *client.Error) (int, string) {
 			return ExitFailure, text + "\nThe servers refuse this client: give a certificate that they accept with --tls-cert and --tls-key."
 		}
 	}
+	if slices.ContainsFunc(e.Addrs, speaksHTTP) {
+		return ExitNoServer, text + "\n--addrs and STILE_ADDRS take the client port. The admin port, 5626 by default, belongs in --admin or STILE_ADMIN_ADDRS."
+	}
 	if slices.ContainsFunc(e.Addrs, isAtLimit) {
 		return ExitNoServer, text + "\nA node is at a limit of connections: try again later, close other clients, or have the limit raised."
 	}
@@ -362,6 +365,9 @@ func noServer(text string, e *client.Error) (int, string) {
 	}
 	return ExitNoServer, text + "\nIs a node running (stiled), and are --addrs or STILE_ADDRS right? If it uses TLS, give --tls or --tls-ca."
 }
+
+// speaksHTTP looks for the words of SPEC.md 13.33.
+func speaksHTTP(a client.AddrError) bool { return strings.Contains(a.Reason, "speaks HTTP") }
 
 // isAtLimit reports whether a server has refused the connection as one too many.
 func isAtLimit(a client.AddrError) bool {

@@ -19,8 +19,12 @@ const askAgain = 2 * time.Second
 // warnIfCut warns if the servers grant a shorter lease than requested.
 func (a *app) warnIfCut(lock grantedLease, asked time.Duration) {
 	if most, cut := cutLease(a.ctx, lock, asked); cut {
-		a.warn("warning: the servers grant a lease of %v at most, not the %v of --lease", most, asked)
+		a.warnOfCut(most, asked)
 	}
+}
+
+func (a *app) warnOfCut(most, asked time.Duration) {
+	a.warn("warning: the servers grant a lease of %v at most, not the %v of --lease", most, asked)
 }
 
 // cutLease reports whether the servers limit the lease, and to how much. Call it

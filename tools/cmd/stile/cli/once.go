@@ -68,7 +68,7 @@ func (k *onceCommand) Run(a *app) error {
 		return err
 	}
 	signals := newRelay(a.ctx)
-	c, err := a.connect(signals.ctx, client.Logger(slog.New(clockWarnings{a})))
+	c, err := a.connect(signals.ctx, client.Logger(slog.New(onceWarnings{a})))
 	if err != nil {
 		return err
 	}

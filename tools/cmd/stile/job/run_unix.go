@@ -258,7 +258,7 @@ func (r *run) loop(children <-chan os.Signal) {
 			r.end("the servers do not know the lock any more: it was force-released, or lost in a failover or a network partition")
 			timer.Reset(0) // SIGKILL may be due before the next look
 		case lost:
-			r.end("the lease has ended")
+			r.end(r.withLength("the lease has ended"))
 		case due:
 			timer.Reset(r.look())
 		}
@@ -294,17 +294,17 @@ func (r *run) look() time.Duration {
 			r.timeUp(now)
 		}
 	case !r.exited && r.foreign():
-		r.letRun("the lease could not be renewed")
+		r.letRun(r.withLength("the lease could not be renewed"))
 		return every
 	case !now.Before(s.kill):
 		r.out.Lost = true
-		r.o.Warn("the lease has ended and could not be renewed: the command is killed")
+		r.o.Warn("%s: the command is killed", r.withLength("the lease has ended and could not be renewed"))
 		r.ending, r.killed, r.killAt = true, true, now
 		r.pinJob()
 		r.job.kill()
 		r.o.NotRenewed()
 	default:
-		r.end("the lease could not be renewed")
+		r.end(r.withLength("the lease could not be renewed"))
 		r.o.NotRenewed()
 	}
 	if r.ending {
@@ -317,6 +317,11 @@ func (r *run) look() time.Duration {
 		next = r.o.EndAt
 	}
 	return min(every, max(next.Sub(now), time.Millisecond))
+}
+
+// withLength names the lease, so that a user sees whether it was too short (SPEC.md 13.33).
+func (r *run) withLength(why string) string {
+	return why + " (--lease is " + r.o.Lease.String() + ")"
 }
 
 // timeUp ends a command that has run until EndAt.

@@ -9,22 +9,26 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
-// clockWarnings prints the client's warning about a far-off clock, which it knows by the attribute
-// clock_offset. It drops the client's other warnings, or cron would mail each failover.
-type clockWarnings struct{ a *app }
+// onceWarnings prints the client's warnings about a shortened lease and a far-off clock, which it knows
+// by their attributes. It drops the client's other warnings, or cron would mail each failover.
+type onceWarnings struct{ a *app }
 
-func (clockWarnings) Enabled(_ context.Context, level slog.Level) bool {
+func (onceWarnings) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn
 }
-func (w clockWarnings) WithAttrs([]slog.Attr) slog.Handler { return w }
-func (w clockWarnings) WithGroup(string) slog.Handler      { return w }
+func (w onceWarnings) WithAttrs([]slog.Attr) slog.Handler { return w }
+func (w onceWarnings) WithGroup(string) slog.Handler      { return w }
 
-func (w clockWarnings) Handle(_ context.Context, r slog.Record) error {
+func (w onceWarnings) Handle(_ context.Context, r slog.Record) error {
 	attrs := map[string]slog.Value{}
 	r.Attrs(func(a slog.Attr) bool {
 		attrs[a.Key] = a.Value
 		return true
 	})
+	granted, isCut := attrs["granted"].Any().(time.Duration)
+	if isCut {
+		w.a.warnOfCut(granted, attrs["asked"].Duration())
+	}
 	offset, found := attrs["clock_offset"].Any().(time.Duration)
 	if !found {
 		return nil
