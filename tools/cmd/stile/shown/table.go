@@ -13,6 +13,9 @@ type Table struct {
 	Rows    []Row
 	// MinWidth is the width below which no column shrinks.
 	MinWidth int
+	// WholeFirst keeps the cells of the first column whole. That column shrinks
+	// before any other, and a cell that is too wide gets a line of its own.
+	WholeFirst bool
 }
 
 // Column describes a column of a Table.
@@ -44,6 +47,11 @@ func Cells(texts ...string) (list []Cell) {
 		list = append(list, Cell{Text: t})
 	}
 	return list
+}
+
+// Add appends a row.
+func (t *Table) Add(style lipgloss.Style, texts ...string) {
+	t.Rows = append(t.Rows, Row{Style: style, Cells: Cells(texts...)})
 }
 
 const gap = "  "
@@ -91,6 +99,9 @@ func (t *Table) layout(width int) []int {
 	}
 	for over(true) > 0 && leaveOut(false) {
 	}
+	if t.WholeFirst {
+		widths[0] = min(widths[0], max(t.MinWidth, widths[0]-over(false)))
+	}
 	// Cut the widest column first.
 	for n := over(false); n > 0; n-- {
 		widest := -1
@@ -117,7 +128,12 @@ func (t *Table) Draw(width, from int, line func(style lipgloss.Style, text strin
 	line(lipgloss.NewStyle().Bold(true), t.text(widths, Cells(names...), ""))
 	for i := min(from, len(t.Rows)); i < len(t.Rows); i++ {
 		r := &t.Rows[i]
-		line(r.Style, t.text(widths, r.Cells, r.Tail))
+		cells := r.Cells
+		if t.WholeFirst && Width(cells[0].Text) > widths[0] {
+			line(r.Style, cells[0].Text)
+			cells = append([]Cell{{}}, cells[1:]...)
+		}
+		line(r.Style, t.text(widths, cells, r.Tail))
 	}
 }
 

@@ -4,19 +4,58 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"charm.land/lipgloss/v2"
 )
 
-// The widest column is cut first, and no column gets too narrow to be of use.
 func TestFit(t *testing.T) {
 	const token = "259864247628988417"
-	name := strings.Repeat("n", 60) + "ende"
-	for width, holder := range map[int]string{91: name, 90: name[:31] + "…" + name[33:], 40: "nnnnnnnnnnnn…nnnnnnnende"} {
-		table := newTable("KEY", "TOKEN", "HOLDER")
-		table.Rows = []Row{{Cells: Cells("short", token, name)}}
-		if got := draw(table, width)[1]; got != "short  "+token+"  "+holder {
-			t.Errorf("width %d: %q", width, got)
+	long, name := strings.Repeat("schlüssel/", 22)+"ende", strings.Repeat("n", 60)+"ende"
+	fill := func() *Table {
+		t := newTable("KEY", "TOKEN", "HOLDER", "FOR")
+		t.Add(lipgloss.Style{}, long, token, name, "10s")
+		t.Add(lipgloss.Style{}, "short", token, "ann", "10s")
+		t.Add(lipgloss.Style{}, "", "waits", "bob")
+		return t
+	}
+	for _, test := range []struct {
+		width, longest int // without a line that is a key
+		own            bool
+		holder         string
+	}{
+		{315, 315, false, name},
+		{400, 315, false, name},
+		{314, 314, true, name},
+		// The holder is cut only when the key has made all the room it can.
+		{120, 120, true, name},
+		{115, 115, true, name},
+		{114, 114, true, name[:31] + "…" + name[33:]},
+		// No column gets too narrow to be of use.
+		{40, 75, true, "nnnnnnnnnnnn…nnnnnnnende"},
+	} {
+		lines := draw(fill(), test.width)
+		first := []string{long, token, test.holder, "10s"}
+		if test.own {
+			if lines[1] != long {
+				t.Errorf("width %d: the key is %q", test.width, lines[1])
+				continue
+			}
+			lines, first = slices.Delete(lines, 1, 2), first[1:]
+		}
+		longest := 0
+		for _, line := range lines {
+			longest = max(longest, utf8.RuneCountInString(line))
+		}
+		if f := strings.Fields(lines[1]); longest != test.longest || !slices.Equal(f, first) {
+			t.Errorf("width %d: %d wide, %q", test.width, longest, f)
+		}
+		if !slices.Equal(strings.Fields(lines[3]), []string{"waits", "bob"}) || strings.Fields(lines[2])[0] != "short" {
+			t.Errorf("width %d: what is short is not as it was: %q", test.width, lines)
+		}
+		at := func(line, text string) int { return utf8.RuneCountInString(line[:strings.Index(line, text)]) }
+		if at(lines[1], token) != at(lines[0], "TOKEN") || at(lines[2], token) != at(lines[0], "TOKEN") || at(lines[3], "waits") != at(lines[0], "TOKEN") {
+			t.Errorf("width %d: the columns do not stand:\n%s", test.width, strings.Join(lines, "\n"))
 		}
 	}
 }
@@ -24,9 +63,9 @@ func TestFit(t *testing.T) {
 // Rows may be of different lengths, and characters of different widths.
 func TestColumnsStand(t *testing.T) {
 	table := newTable("ADMIN", "ROLE", "EPOCH")
-	table.Rows = append(table.Rows, Row{Cells: Cells("a", "unreachable")})
-	table.Rows = append(table.Rows, Row{Cells: Cells("鍵鍵鍵鍵", "active", "60500000.0")})
-	table.Rows = append(table.Rows, Row{Cells: Cells("b", "standby", "60500000.1")})
+	table.Add(lipgloss.Style{}, "a", "unreachable")
+	table.Add(lipgloss.Style{}, "鍵鍵鍵鍵", "active", "60500000.0")
+	table.Add(lipgloss.Style{}, "b", "standby", "60500000.1")
 	want := []string{
 		"ADMIN     ROLE         EPOCH",
 		"a         unreachable",
@@ -39,7 +78,7 @@ func TestColumnsStand(t *testing.T) {
 }
 
 func newTable(columns ...string) *Table {
-	t := &Table{MinWidth: 24}
+	t := &Table{MinWidth: 24, WholeFirst: true}
 	for _, name := range columns {
 		t.Columns = append(t.Columns, Column{Name: name, Flexible: true})
 	}
