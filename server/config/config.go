@@ -222,7 +222,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		err = Temporary{err} // --config can't be read
 	}
 	if err != nil {
-		return nil, from.explain(explainUnknownFlag(parser.Model, err))
+		return nil, from.explain(explainUsage(parser.Model, err))
 	}
 	if c.Version {
 		fmt.Fprintln(out, buildinfo.Line("stiled"))

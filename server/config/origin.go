@@ -55,9 +55,6 @@ var flagName = regexp.MustCompile(`--[a-z][a-z-]*`)
 // command line.
 func (s *sources) explain(err error) error {
 	text := err.Error()
-	if _, arg, ok := strings.Cut(text, "unexpected argument "); ok && fileLike(arg) {
-		return fmt.Errorf("unexpected argument %s: for a settings file write --config %s", arg, arg)
-	}
 	var from []string
 	for _, name := range flagName.FindAllString(text, -1) {
 		where := s.found[strings.TrimPrefix(name, "--")].where

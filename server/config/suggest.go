@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -96,6 +98,42 @@ func explainUnknownFlag(app *kong.Application, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s%s", match[0], meant.question("--"+meant.setting))
+}
+
+// shortFlags are the short flags that other servers have for a setting. The parser would suggest -h for each.
+var shortFlags = map[string]suggestion{"-c": {setting: "config"}, "-p": {"listen", takesAddress}}
+
+var (
+	unknownShortFlag = regexp.MustCompile(`^unknown flag (-\w)\b`)
+	// The parser would suggest the second flag as the value of the first.
+	flagForValue  = regexp.MustCompile(`^(--[\w-]+): expected \w+ value but got "(--[\w-]+)`)
+	extraAddress  = regexp.MustCompile(`^unexpected argument \S+:\d+\S*`)
+	extraArgument = regexp.MustCompile(`^unexpected argument (.*)`)
+	raftAsMode    = regexp.MustCompile(`^--replication must be .* but got "(?i:raft)"$`)
+)
+
+// explainUsage adds to an error of the parser what the user has probably meant.
+func explainUsage(app *kong.Application, err error) error {
+	text := err.Error()
+	short := unknownShortFlag.FindStringSubmatch(text)
+	flags := flagForValue.FindStringSubmatch(text)
+	extra := extraArgument.FindStringSubmatch(text)
+	switch {
+	case short != nil:
+		meant := shortFlags[short[1]]
+		return errors.New(short[0] + cmp.Or(meant.question("--"+meant.setting), ": see stiled --help"))
+	case flags != nil:
+		return fmt.Errorf("%s has no value before %s: give one, or check that its shell variable is set", flags[1], flags[2])
+	case extraAddress.MatchString(text):
+		return fmt.Errorf("%w: give this node's address with --listen, and write the list of --peers with commas and no spaces", err)
+	case extra != nil && fileLike(extra[1]):
+		return fmt.Errorf("%w: for a settings file write --config %s", err, extra[1])
+	case extra != nil:
+		return fmt.Errorf("%w: stiled takes only flags, and runs in the foreground until you stop it; see stiled --help", err)
+	case raftAsMode.MatchString(text):
+		return fmt.Errorf(`%w: the mode that uses Raft is "quorum"`, err)
+	}
+	return explainUnknownFlag(app, err)
 }
 
 // distance returns the number of edits between a and b. An edit adds, removes or replaces a byte, or swaps two neighbours.
