@@ -80,6 +80,14 @@ func TestWhatALoneNodeShowsAtFirst(t *testing.T) {
 	if none != "No key is held that begins with \"a/\".\n" {
 		t.Errorf("a terminal shows %q", none)
 	}
+	pattern := onTerminalOf(t, 80, env, "keys", "d*")
+	if !strings.Contains(pattern, "a prefix, not a pattern") {
+		t.Errorf("for a pattern, a terminal shows %q", pattern)
+	}
+	pipedPattern := run(t, env, "keys", "d*")
+	if pipedPattern.stdout+pipedPattern.stderr != "No key is held.\n" {
+		t.Errorf("for a pattern, a pipe gets %q and %q", pipedPattern.stdout, pipedPattern.stderr)
+	}
 	within(t, 10*time.Second, "a terminal explains gone", func() bool {
 		return strings.Contains(onTerminalOf(t, 80, env, "keys"), `"gone" means that the holder has disconnected`)
 	})
@@ -88,4 +96,20 @@ func TestWhatALoneNodeShowsAtFirst(t *testing.T) {
 		t.Errorf("a pipe gets more than the table:\n%s", piped)
 	}
 	run(t, nil, "--help").want(t, 0, "[flags]\n\nExamples, ", "\n    stile lock backup -- ./backup.sh ")
+}
+
+func TestATerminalShowsThatAddrsIsNotForKeys(t *testing.T) {
+	t.Parallel()
+	const warning = "whatever --addrs or STILE_ADDRS say"
+	env := []string{"STILE_ADDRS=127.0.0.1:5635"}
+	args := []string{"keys", "--limit", "0"} // fails before it asks a node
+	alone := onTerminalOf(t, 80, env, args...)
+	if !strings.Contains(alone, warning) {
+		t.Errorf("a terminal shows %q", alone)
+	}
+	withAdmin := onTerminalOf(t, 80, append(env, "STILE_ADMIN_ADDRS=127.0.0.1:5636"), args...)
+	piped := run(t, env, args...).stderr
+	if strings.Contains(withAdmin+piped, warning) {
+		t.Errorf("with an admin address a terminal shows %q, and a pipe gets %q", withAdmin, piped)
+	}
 }

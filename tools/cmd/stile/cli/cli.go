@@ -242,7 +242,7 @@ func run(args []string, s Streams) (status int, err error) {
 		return ExitFailure, nil // Run prints the error
 	}
 	if err != nil {
-		fmt.Fprintf(s.Err, "stile: %v\n", withOwnWord(err))
+		fmt.Fprintf(s.Err, "stile: %v\n", withAdvice(err))
 		var parse *kong.ParseError
 		help := "stile --help"
 		if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {

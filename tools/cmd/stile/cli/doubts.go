@@ -34,7 +34,27 @@ func (a *app) warnOfDoubts(command *kong.Context) {
 	if ofNode := os.Getenv("STILE_ADMIN"); !set && given["admin"] == 0 && elsewhere(ofNode, a.Admin) &&
 		slices.Contains([]string{"status", "keys", "break", "top"}, command.Selected().Name) {
 		a.warn("warning: STILE_ADMIN is a variable of stiled, so stile asks %s: set STILE_ADMIN_ADDRS, or give --admin", a.Admin)
+		return
 	}
+	// Only on a terminal, because a script on a node may rely on the default.
+	asksDefault := !set && given["admin"] == 0 && slices.Contains([]string{"status", "keys", "history", "break"}, command.Selected().Name)
+	if asksDefault && lacksDefaultNode(a.Addrs) && onTerminal(a.Err) {
+		a.warn("warning: this command asks %s, whatever --addrs or STILE_ADDRS say: for other nodes, set STILE_ADMIN_ADDRS, or give --admin", a.Admin)
+	}
+}
+
+// lacksDefaultNode reports whether no address of a list is that of a default node on this machine.
+func lacksDefaultNode(addrs string) bool {
+	for addr := range strings.SplitSeq(addrs, ",") {
+		addr = strings.TrimSpace(addr)
+		if !strings.Contains(addr, ":") {
+			addr += ":5625"
+		}
+		if !elsewhere(addr, "127.0.0.1:5625") {
+			return false
+		}
+	}
+	return true
 }
 
 // looksLikeAnother reports whether a key has what an editor or another locale adds to it.

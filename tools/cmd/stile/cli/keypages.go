@@ -82,7 +82,11 @@ func (k *keyTable) noKey() string {
 	if k.prefix == "" || !onTerminal(k.a.Out) {
 		return "No key is held."
 	}
-	return fmt.Sprintf("No key is held that begins with %q.", k.prefix)
+	text := fmt.Sprintf("No key is held that begins with %q.", k.prefix)
+	if strings.Contains(k.prefix, "*") {
+		text += "\nThe argument is a prefix, not a pattern. Leave it out to list all keys."
+	}
+	return text
 }
 
 func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time) {

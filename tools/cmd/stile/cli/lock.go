@@ -145,6 +145,10 @@ func (k *running) check(name string, a *app) (command job.Command, err error) {
 	command.Args = args
 	// Check before the wait, so that a mistyped command fails at once.
 	command.Path, err = exec.LookPath(args[0])
+	isCommandLine := len(args) == 1 && strings.Contains(args[0], " ")
+	if err != nil && isCommandLine {
+		err = fmt.Errorf("%w; to run a command line with a shell, give -c in place of --", err)
+	}
 	if err != nil {
 		return command, cannotRun(err)
 	}
