@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -77,7 +78,7 @@ func (a *app) showAccounts(all []adminapi.AccountState) {
 	if limitsHolds {
 		columns = append(columns, "MAX-HOLD")
 	}
-	t := &shown.Listing{Columns: columns, Spare: []string{"MAX-HOLD", "MAX-LEASE"}}
+	t := &listing.Listing{Columns: columns, Spare: []string{"MAX-HOLD", "MAX-LEASE"}}
 	for _, s := range all {
 		style, cells := normal, []string{shown.Text(s.Name)}
 		for _, q := range []struct{ used, most int64 }{{s.Held, s.MaxHeld}, {s.Waiting, s.MaxWaiting}, {s.Connections, s.MaxConnections}} {

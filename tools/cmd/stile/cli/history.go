@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -95,7 +96,7 @@ func (k *historyCommand) show(a *app, h adminapi.History) {
 		}
 		return cells
 	}
-	t := &shown.Listing{
+	t := &listing.Listing{
 		Columns: optional([]string{"KEY", "TOKEN", "HOLDER", "ENDED AT", "WAITED", "HELD FOR", "HOW"}, "ACCOUNT", "VALUE"),
 		Spare:   []string{"VALUE", "ACCOUNT", "TOKEN", "WAITED"},
 		Next:    []string{"HOLDER", "HELD FOR"},

@@ -14,6 +14,7 @@ import (
 	"charm.land/lipgloss/v2"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -54,7 +55,7 @@ type keyTable struct {
 	prefix  string
 	hasGone bool // a holder so far is disconnected
 	columns optionalColumns
-	table   *shown.Listing // nil: no header is printed yet
+	table   *listing.Listing // nil: no header is printed yet
 }
 
 func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
@@ -66,7 +67,7 @@ func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
 	}
 	k.hasGone = k.hasGone || slices.ContainsFunc(page.Keys, hasGoneHolder)
 	if last && k.hasGone && onTerminal(k.a.Out) {
-		_, _ = fmt.Fprintf(out, "\n%s\n", strings.Join(shown.Wrap(goneNote, widthOf(k.a.Out)), "\n"))
+		_, _ = fmt.Fprintf(out, "\n%s\n", strings.Join(listing.Wrap(goneNote, widthOf(k.a.Out)), "\n"))
 	}
 	return out.Flush() == nil
 }

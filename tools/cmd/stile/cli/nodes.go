@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -131,7 +132,7 @@ const clientPortHint = "--admin and STILE_ADMIN_ADDRS take the admin port, 5626 
 func isClientPort(err error) bool { return errors.Is(err, adminapi.ErrClientPort) }
 
 func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
-	t := &shown.Listing{
+	t := &listing.Listing{
 		Columns: []string{"ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "RELEASE"},
 		Spare:   []string{"RELEASE", "EPOCH", "NODE", "CONNECTIONS", "UP"},
 	}
@@ -158,7 +159,7 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	if sync {
 		columns = append(columns, "IN SYNC")
 	}
-	peers := &shown.Listing{Columns: columns, Next: []string{"LAST HEARTBEAT", "REPLICATING"}}
+	peers := &listing.Listing{Columns: columns, Next: []string{"LAST HEARTBEAT", "REPLICATING"}}
 	for _, n := range nodes {
 		if n.Got == nil {
 			continue
@@ -394,9 +395,9 @@ func best(ctx context.Context, api *adminapi.Client, q adminapi.Query) (*adminap
 }
 
 // tableOfKeys returns an empty table for keys.
-func tableOfKeys(with optionalColumns) *shown.Listing {
+func tableOfKeys(with optionalColumns) *listing.Listing {
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
-	return &shown.Listing{
+	return &listing.Listing{
 		Columns: with.appendTo(columns, "ACCOUNT", "SHARE", "VALUE"),
 		Spare:   []string{"VALUE", "ADDRESS", "ACCOUNT", "SHARE"},
 		Next:    []string{"HOLDER"},
@@ -404,7 +405,7 @@ func tableOfKeys(with optionalColumns) *shown.Listing {
 }
 
 // addKeys adds the rows for a page of keys.
-func addKeys(t *shown.Listing, keys []adminapi.Holding, now time.Time, with optionalColumns) {
+func addKeys(t *listing.Listing, keys []adminapi.Holding, now time.Time, with optionalColumns) {
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			endsIn := short(g.Until.Sub(now))

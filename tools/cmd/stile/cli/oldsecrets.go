@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -84,7 +85,7 @@ func (a *app) leftOut(api *adminapi.Client, errs []error) []string {
 }
 
 func (a *app) showOldSecrets(nodes []*adminapi.OldSecrets, closed bool) {
-	t := &shown.Listing{
+	t := &listing.Listing{
 		Columns: []string{"ACCOUNT", "CLIENT", "ADDRESS", "NODE", "OPEN FOR", "SECRET"},
 		Spare:   []string{"NODE", "ADDRESS"},
 		Next:    []string{"CLIENT"},

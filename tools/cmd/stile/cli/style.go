@@ -11,6 +11,7 @@ import (
 	"charm.land/lipgloss/v2"
 	"golang.org/x/term"
 
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/listing"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -52,7 +53,7 @@ func widthOf(out io.Writer) int {
 
 // say prints a sentence, in lines that fit the terminal.
 func (a *app) say(style lipgloss.Style, text string) {
-	for _, line := range shown.Wrap(text, widthOf(a.Out)) {
+	for _, line := range listing.Wrap(text, widthOf(a.Out)) {
 		a.println(style, line)
 	}
 }

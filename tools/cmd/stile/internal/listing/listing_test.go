@@ -1,10 +1,12 @@
-package shown
+package listing
 
 import (
 	"strings"
 	"testing"
 
 	"charm.land/lipgloss/v2"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
 func listingOf(rows ...[]string) *Listing {
@@ -86,7 +88,7 @@ func TestOnlyASingleCellIsWiderThanTheTerminal(t *testing.T) {
 			}
 		}
 		for line := range strings.SplitSeq(got, "\n") {
-			if Width(line) > width && strings.Contains(strings.TrimSpace(line), gap) {
+			if shown.Width(line) > width && strings.Contains(strings.TrimSpace(line), gap) {
 				t.Fatalf("width %d:%s", width, got)
 			}
 		}

@@ -1,4 +1,5 @@
-package shown
+// Package listing fits tables and sentences into a terminal, without cutting anything.
+package listing
 
 import (
 	"bytes"
@@ -6,9 +7,11 @@ import (
 	"strings"
 
 	"charm.land/lipgloss/v2"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
-// Listing lays out rows in columns. Unlike a Table, it never cuts or hides a cell, because users
+// Listing lays out rows in columns. Unlike a shown.Table, it never cuts or hides a cell, because users
 // copy keys, tokens and addresses from it. To fit a terminal, it moves columns below their row:
 //
 //	KEY        TOKEN               HOLDER
@@ -34,6 +37,7 @@ type listingRow struct {
 }
 
 const (
+	gap = "  "
 	// moved is the width of a column whose cells are below their rows.
 	moved = -1
 	// longFirst is the width above which a first cell gets its own line before any column moves.
@@ -71,12 +75,12 @@ func (l *Listing) Draw(width int, line func(style lipgloss.Style, text string)) 
 func (l *Listing) measure() {
 	if l.widest == nil {
 		for _, name := range l.Columns {
-			l.widest = append(l.widest, Width(name))
+			l.widest = append(l.widest, shown.Width(name))
 		}
 	}
 	for i := range l.rows { // by index, because a row is large
 		for column, cell := range l.rows[i].cells {
-			l.widest[column] = max(l.widest[column], Width(cell))
+			l.widest[column] = max(l.widest[column], shown.Width(cell))
 		}
 	}
 }
@@ -115,9 +119,9 @@ func (l *Listing) fit(width int) []int {
 // widestFirst returns the width that the first column needs for its cells of at most limit. It is 0
 // if there is no such cell, or if the column's name is wider than limit.
 func (l *Listing) widestFirst(limit int) int {
-	widest, name := 0, Width(l.Columns[0])
+	widest, name := 0, shown.Width(l.Columns[0])
 	for i := range l.rows {
-		w := Width(l.rows[i].cells[0])
+		w := shown.Width(l.rows[i].cells[0])
 		if w > 0 && max(w, name) <= limit {
 			widest = max(widest, w, name)
 		}
@@ -129,7 +133,7 @@ func (l *Listing) widestFirst(limit int) int {
 // which also stands for the same cell in the next rows.
 func (l *Listing) drawCells(r listingRow, line func(style lipgloss.Style, text string)) {
 	first, heading := r.cells[0], ""
-	if Width(first) > l.layout[0] {
+	if shown.Width(first) > l.layout[0] {
 		first, heading = "", first
 	}
 	if heading != "" && heading != l.heading {
@@ -142,7 +146,10 @@ func (l *Listing) drawCells(r listingRow, line func(style lipgloss.Style, text s
 			cell = first
 		}
 		if l.layout[column] != moved {
-			text = appendSpaces(append(text, cell...), l.layout[column]-Width(cell)+len(gap))
+			text = append(text, cell...)
+			for range l.layout[column] - shown.Width(cell) + len(gap) {
+				text = append(text, ' ')
+			}
 		}
 	}
 	text = bytes.TrimRight(text, " ")
@@ -161,7 +168,7 @@ func (l *Listing) movedLines(cells []string, width int) []string {
 		}
 		text := strings.ToLower(l.Columns[column]) + ": " + cell
 		labelled = append(labelled, text)
-		if indent+Width(text) > width {
+		if indent+shown.Width(text) > width {
 			indent = 2 * len(gap)
 		}
 	}
@@ -189,7 +196,7 @@ func fill(parts []string, separator, margin string, width int) []string {
 	for _, part := range parts[1:] {
 		last := len(lines) - 1
 		joined := lines[last] + separator + part
-		if Width(joined) <= width {
+		if shown.Width(joined) <= width {
 			lines[last] = joined
 		} else {
 			lines = append(lines, margin+part)
