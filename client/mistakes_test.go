@@ -112,6 +112,42 @@ func TestLeaseThatRanOutIsNamed(t *testing.T) {
 	}
 }
 
+func TestLeaseIsNamedAsTheUserHasSetIt(t *testing.T) {
+	wantLength := func(t *testing.T, err error, length string) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), "(the lease was "+length+")") {
+			t.Errorf("got the error %v, want the length %s", err, length)
+		}
+	}
+	outlast := func(context.Context, *Lock) error {
+		time.Sleep(30 * time.Second)
+		return nil
+	}
+	virtual(t, func(w *world) {
+		s := w.server("a:1", obliging)
+		c := w.client("a:1")
+		lock := w.must(c, "kept", Lease(time.Minute))
+		wantErr(t, lock.Keep(bg, time.Second), nil, Happened)
+		time.Sleep(2 * time.Second)
+		wantLength(t, lock.Keep(bg, 0), "1s")
+
+		// This is an account's max-hold of 15 s.
+		var holdEnds time.Time
+		s.script(func(c *sconn, r request4) {
+			if r.op == opA {
+				holdEnds = time.Now().Add(15 * time.Second)
+			}
+			r.lease = max(min(r.lease, time.Until(holdEnds)), time.Millisecond)
+			if r.op != opK || r.lease > time.Second {
+				obliging(c, r)
+			}
+		})
+		wantLength(t, c.Do(bg, "block", outlast, Lease(10*time.Second)), "10s")
+		_, err := c.Once(bg, "job", time.Minute, outlast, Lease(10*time.Second))
+		wantLength(t, err, "10s")
+	})
+}
+
 func TestHTTPPortIsNamed(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("a:1", obliging, func(s *server) {

@@ -121,6 +121,9 @@ func (k *keep) takeTurn() {
 	if k.lease == 0 {
 		k.lease = g.lease
 	}
+	if k.setsAsked {
+		g.wholeLease = min(g.wholeLease, k.lease)
+	}
 }
 
 func (k *keep) onTimer() {

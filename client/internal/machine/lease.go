@@ -19,6 +19,9 @@ type count struct {
 	// keepCap is the shortest lease among the keeps that have no answer, or 0. A server may read such a keep
 	// after a later one, and then it shortens that one's lease.
 	keepCap time.Duration
+	// wholeLease is the length that an error names. It does not shrink with the renewals under an account's
+	// max-hold, which would look like a wrong unit (SPEC.md 13.33).
+	wholeLease time.Duration
 }
 
 // counted returns 99 % of a lease. The rest allows for a clock that runs slower than the server's (SPEC.md 7.4).
@@ -35,6 +38,7 @@ func capped(lease, limit time.Duration) time.Duration {
 // setLease counts a lease that the server has begun at start or later.
 func (c *count) setLease(lease time.Duration, start Time) {
 	c.lease = lease
+	c.wholeLease = max(c.wholeLease, capped(lease, c.keepCap))
 	c.expires = start + counted(capped(lease, c.keepCap))
 }
 
@@ -86,7 +90,7 @@ func (g *Grant) lostLease(reason error) time.Duration {
 	if !hasRunOut || !errors.Is(reason, ErrLeaseLost) {
 		return 0
 	}
-	return capped(g.lease, g.keepCap)
+	return g.wholeLease
 }
 
 // holdEnds returns when the lock reaches its MaxHold (SPEC.md 13.28).

@@ -37,6 +37,7 @@ func (m *Machine) Record(call *Call, g *Grant, value string, left time.Duration)
 	last := m.newGrant(g.key, g.token)
 	last.origin = g.origin
 	last.expires = g.expires
+	last.wholeLease = g.wholeLease
 	if g.state == grantHeld || g.cause == ErrClosed {
 		g.isPassedOn = true // a lock that the closing has ended could still be released
 	} else {

@@ -70,10 +70,20 @@ def test_a_late_grant_and_short_renewals_are_not_logged() -> None:
 
 def test_a_lease_that_ran_out_is_named(stile_node: str) -> None:
     with stile.Client(stile_node, retry_for=30) as locks:
-        lock = locks.acquire("door", lease=0.25, renew=False)
+        lock = locks.acquire("door", lease=60, renew=False)
+        lock.keep(0.25)
         time.sleep(0.3)
         with pytest.raises(stile.LeaseLost, match=r"\(the lease was 0\.25 s\)"):
             lock.release()
+
+
+def test_renewals_that_shrink_do_not_change_the_named_lease() -> None:
+    world = World("s1:1")
+    leases = iter([5, 2, 0.5, 0.1])
+    world.servers["s1:1"].on["K"] = lambda *_: f"K door 101 {next(leases, 0)}"
+    grant = world.hold(lease=10, renews=True)
+    world.run(20)
+    assert grant.why.endswith("(the lease was 10 s)")
 
 
 def test_an_http_port_is_named() -> None:

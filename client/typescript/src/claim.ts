@@ -43,13 +43,13 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	override check(now: number): boolean {
 		super.check(now);
 		if (!this.claim.check(now)) {
-			this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
+			this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
 		}
 		return this.held;
 	}
 
 	private claimLost(): void {
-		this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
+		this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
 		this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
 	}
 
@@ -61,7 +61,7 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	/** The claim outlasts the release, because the next caller could renew the lock until then. */
 	override release(delivery: Delivery, now: number): void {
 		if (!this.claim.check(now)) {
-			this.lose(withLength(CLAIM_LOST, this.claim.leaseMs));
+			this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
 			this.machine.unreleased.delete(this);
 			delivery.end(new LeaseLostError(`${this.name} was lost: ${this.why}`));
 			return;

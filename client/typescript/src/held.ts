@@ -88,6 +88,8 @@ export class Grant {
 	expires = Number.NEGATIVE_INFINITY;
 	private begins = 0;
 	private length = 0; // of the lease that is counted
+	/** The length that an error names. It does not shrink with the renewals under an account's max-hold (SPEC.md 13.33). */
+	wholeLeaseMs = 0;
 	held = true;
 	/** Why the lock is no longer held. */
 	why = "";
@@ -145,6 +147,7 @@ export class Grant {
 	lease(from: number, ms: number): void {
 		this.begins = from;
 		this.length = Math.min(ms, this.least);
+		this.wholeLeaseMs = Math.max(this.wholeLeaseMs, this.length);
 		this.expires = from + COUNTED * this.length;
 	}
 
@@ -255,7 +258,7 @@ export class Grant {
 			this.loseUntilRelease(why);
 		}
 		if (now >= this.expires) {
-			this.lose(withLength("its lease ended before it was renewed", this.length));
+			this.lose(withLength("its lease ended before it was renewed", this.wholeLeaseMs));
 		}
 		return this.held;
 	}
@@ -768,6 +771,9 @@ export class Keep extends Call implements Owner {
 			this.request = conn.send("W", key, wire.who(key), this, now);
 		} else {
 			this.request = conn.send("K", key, wire.keep(key, token, this.leaseMs), this, now);
+			if (this.askedMs) {
+				this.grant.wholeLeaseMs = Math.min(this.grant.wholeLeaseMs, this.askedMs);
+			}
 			this.grant.lower(now, this.leaseMs); // a server may read the keep at any time from now on
 		}
 		this.request.token = token;

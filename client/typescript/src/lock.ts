@@ -37,7 +37,7 @@ class Loss {
 	}
 
 	tell(grant: Grant): void {
-		const why = grant.why || withLength("its lease is about to end", grant.leaseMs);
+		const why = grant.why || withLength("its lease is about to end", grant.wholeLeaseMs);
 		this.reason = new LeaseLostError(`${grant.name} was lost: ${why}`);
 		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);

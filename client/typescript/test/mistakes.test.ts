@@ -26,7 +26,8 @@ test("a real node's shortened lease is logged once, and a lease that ran out is 
 		["300000000", "400000000"],
 	);
 
-	const lock = await locks.acquire("door", { leaseMs: 250, renew: false });
+	const lock = await locks.acquire("door", { renew: false });
+	await lock.keep(250);
 	await sleep(300);
 	await assert.rejects(lock.release(), { name: "LeaseLostError", message: /\(the lease was 250 ms\)/ });
 });
@@ -52,6 +53,16 @@ test("a late grant and short renewals are not logged", () => {
 	world.run(10_000);
 	assert.equal(caller.grant?.held, true);
 	assert.deepEqual(shortened(world.logs), []);
+});
+
+test("renewals that shrink do not change the named lease", () => {
+	const world = new World(1);
+	const leases = [5, 2, 0.5, 0.1];
+	world.server(1).script = (line, server) =>
+		line.startsWith("A") ? "A door 7 10" : but("K", () => `K door 7 ${leases.shift() ?? 0}`)(line, server);
+	const caller = world.acquire("door", { lease: 10_000, renews: true });
+	world.run(20_000);
+	assert.match(caller.grant?.why ?? "", /\(the lease was 10000 ms\)/);
 });
 
 test("an HTTP port is named", () => {

@@ -87,6 +87,8 @@ class Grant:
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     read_at = 0.0  # when the client read the grant, or the answer to its last keep
+    # The length that an error names. It does not shrink with the renewals under an account's max-hold (SPEC.md 13.33).
+    whole_lease = 0.0
     _max_hold = _hold_until = NEVER
     _least_notice = 0.0  # a leader's notice before the leases began to shrink
     _begins = _length = expires = _pause_until = 0.0
@@ -107,6 +109,8 @@ class Grant:
         self._begins = begins
         self._length = lease if lease < self.least else self.least
         self.expires = begins + COUNTED * self._length
+        if self._length > self.whole_lease:
+            self.whole_lease = self._length
 
     def limit(self, max_hold: float, now: float) -> None:
         """Has the lock reported as lost after that time. Call watch next."""
@@ -161,7 +165,7 @@ class Grant:
                 self.machine.log(
                     logging.WARNING, "lock %s was dropped without a release: its lease ran out", wire.show(self.key)
                 )
-            self.end(with_length("its lease ended before it was renewed", self._length))
+            self.end(with_length("its lease ended before it was renewed", self.whole_lease))
         return self.held
 
     def verify(self, conn: Conn, now: float) -> None:
@@ -261,7 +265,7 @@ class Grant:
 
     def why_not_held(self) -> str:
         """The caller's thread may notice a loss before the client's thread does."""
-        return self.why or with_length("its lease is about to end", self._length)
+        return self.why or with_length("its lease is about to end", self.whole_lease)
 
     def client_closes(self, now: float) -> None:
         """Reports the lock as lost, unless its job is done and the record is on its way (SPEC.md 13.23, 13.31)."""
@@ -562,7 +566,7 @@ class Keep(Call):
         super().__init__(grant.machine, notify)
         self.grant = grant
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
-        self._asked_ms = lease_ms
+        self.asked_ms = lease_ms
         self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
         self.sent = -NEVER
@@ -616,6 +620,8 @@ class Keep(Call):
         line = wire.keep(grant.key, grant.token, self.lease_ms)
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
         # The server may read it at any time from now on, and it may shorten the lease.
+        if self.notify and self.asked_ms:
+            grant.whole_lease = min(grant.whole_lease, self.asked_ms / 1000)
         grant.lower(now, self.lease_ms / 1000, now)
 
     def _choose(self, now: float) -> Conn | None:
@@ -633,7 +639,7 @@ class Keep(Call):
             return  # a later keep may have replaced the lease that this answer tells of (SPEC.md 13.11)
         if answer.op == self.op:
             if self.notify and not self.last:  # the user has called keep
-                self.machine.shortened.check(self.grant.key, self._asked_ms, answer.lease_ms, now - request.sent)
+                self.machine.shortened.check(self.grant.key, self.asked_ms, answer.lease_ms, now - request.sent)
             self._kept(request, answer.lease_ms / 1000, now)
             return
         if request is not self._request:

@@ -53,13 +53,13 @@ class Resumed(Grant):
     def check(self, now: float) -> bool:
         if super().check(now) and not self.claim.check(now):
             self._unclaimed = True
-            self.end(with_length(CLAIM_LOST, self.claim.lease))
+            self.end(with_length(CLAIM_LOST, self.whole_lease))
         return self.held
 
     def why_not_held(self) -> str:
         if self.why or self.claim.held:
             return super().why_not_held()
-        return with_length(CLAIM_LOST, self.claim.lease)
+        return with_length(CLAIM_LOST, self.whole_lease)
 
     def may_send(self, now: float) -> bool:
         return not self._unclaimed and now < self.claim.expires

@@ -93,6 +93,8 @@ pub(crate) struct Grant {
     options: Options,
     /// What a renewal asks for. It is never the server's default, whose length the client doesn't know.
     renewal_lease: Duration,
+    /// What an error names. It does not shrink with the renewals under an account's max-hold.
+    whole_lease: Duration,
     /// Only the first is under way.
     keeps: VecDeque<Keep>,
     /// The shortest lease among keeps that got no answer. A server may still read such a keep.
@@ -127,6 +129,7 @@ impl Grant {
             key,
             options: Options { max_hold: options.max_hold.or(default), ..options },
             renewal_lease: options.lease.unwrap_or(lease.length),
+            whole_lease: lease.length,
             keeps: VecDeque::new(),
             shortest_unanswered: Duration::MAX,
             renew_not_before: Time::ZERO,
@@ -222,7 +225,7 @@ impl Grant {
         }
         if m.now >= self.lost_at() {
             self.give_up_record(m);
-            let length = self.lease.length.min(self.shortest_unanswered);
+            let length = self.whole_lease;
             let reason =
                 format!("lost: the lease was not renewed in time (the lease was {length:?})");
             self.lose(Error::new(ErrorKind::LeaseLost, reason), m);
@@ -472,6 +475,7 @@ impl Grant {
                 keep.not_before = keep.retry_at;
                 if keep.call.is_some() {
                     self.least_notice = Duration::ZERO;
+                    self.whole_lease = self.whole_lease.min(keep.lease.unwrap_or(Duration::MAX));
                 }
                 // The server may read the keep at any time from now on, and shorten the lease.
                 if let Command::Keep { lease: Some(asked), .. } = command {
@@ -508,6 +512,7 @@ impl Grant {
                     } else if !self.is_left {
                         m.warn_if_shortened(&self.key, self.renewal_lease, lease, request.sent);
                     }
+                    self.whole_lease = self.whole_lease.max(lease.min(self.shortest_unanswered));
                     self.lease = Lease { token, conn, length: lease, start: request.sent };
                     self.expires = end;
                 }

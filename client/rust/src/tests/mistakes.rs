@@ -48,11 +48,22 @@ async fn renewals_and_the_probe_of_once_are_not_logged() {
 #[tokio::test(start_paused = true)]
 async fn lease_that_ran_out_is_named() {
     let (_cluster, client) = Cluster::start().await;
-    let lock = client.acquire("door").lease(ms(30)).auto_renew(false).await.unwrap();
+    let lock = client.acquire("door").auto_renew(false).await.unwrap();
+    lock.keep(ms(30)).await.unwrap();
     sleep(ms(100)).await;
     let released = lock.release().await;
     assert!(released.clone().unwrap_err().to_string().ends_with("(the lease was 30ms)"));
     assert_eq!(kind(released), ErrorKind::LeaseLost);
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_that_shrink_do_not_change_the_named_lease() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(ms(10_000)).await.unwrap();
+    cluster.state().table.keeps_until = Some(Instant::now() + ms(15_000));
+    sleep(ms(20_000)).await;
+    let error = lock.release().await.unwrap_err().to_string();
+    assert!(error.ends_with("(the lease was 10s)"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

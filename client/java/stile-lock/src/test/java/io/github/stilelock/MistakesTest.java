@@ -5,12 +5,16 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import io.github.stilelock.testing.TestServer;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** Messages that point to a wrong unit or port: SPEC.md 13.33. */
 class MistakesTest extends WithServer {
@@ -47,12 +51,26 @@ class MistakesTest extends WithServer {
 
   @Test
   void leaseThatRanOutIsNamed() throws Exception {
-    LockOptions brief = DEFAULTS.withLease(Duration.ofMillis(250)).withoutRenewal();
-    StileLock lock = locks.acquire("door", brief);
+    StileLock lock = locks.acquire("door", DEFAULTS.withoutRenewal());
+    lock.keep(Duration.ofMillis(250));
     await().until(lock::isLost);
     assertThatThrownBy(lock::release)
         .isInstanceOf(LeaseLostException.class)
         .hasMessageContaining("(the lease was 0.25 s)");
+  }
+
+  @Test
+  void maxHoldDoesNotChangeTheNamedLease(@TempDir Path directory) throws Exception {
+    String secret = "the-secret-of-the-shop";
+    Files.writeString(directory.resolve("secret"), secret);
+    Path accounts = directory.resolve("accounts.yaml");
+    Files.writeString(accounts, "shop: {secret-file: secret, keys: [shop/], max-hold: 1s}");
+    try (TestServer limited = new TestServer("--accounts-file", accounts.toString());
+        Stile client = Stile.builder(limited.addresses()).secret(secret).retryFor(HOUR).connect()) {
+      StileLock lock = client.acquire("shop/door", DEFAULTS.withLease(Duration.ofMillis(750)));
+      await().until(lock::isLost);
+      assertThatThrownBy(lock::release).hasMessageContaining("(the lease was 0.75 s)");
+    }
   }
 
   @Test

@@ -42,6 +42,9 @@ public final class Grant {
   private volatile long leaseMillis;
   private volatile long leaseEnd;
 
+  /** What an error names. It does not shrink with the renewals under an account's max-hold. */
+  private volatile long wholeLeaseMillis;
+
   /** When the lock has been held for its maxHold: SPEC.md 13.28. */
   private volatile long holdEnd = NEVER;
 
@@ -149,7 +152,7 @@ public final class Grant {
 
   /** The length shows a wrong unit: SPEC.md 13.33. */
   private String withLength(String reason) {
-    return reason + " (the lease was " + Wire.seconds(leaseMillis) + " s)";
+    return reason + " (the lease was " + Wire.seconds(wholeLeaseMillis) + " s)";
   }
 
   /** Stops the renewal once this reference is cleared. */
@@ -211,6 +214,7 @@ public final class Grant {
   void setLease(long start, long millis) {
     leaseStart = start;
     leaseMillis = millis;
+    wholeLeaseMillis = Math.max(wholeLeaseMillis, Math.min(millis, leaseCapMillis));
     leaseEnd = count(start, Math.min(millis, leaseCapMillis));
   }
 
@@ -407,7 +411,10 @@ public final class Grant {
   }
 
   /** A server may read the keep at any time from now on, and it may shorten the lease. */
-  void keepSent(long millis, long now) {
+  void keepSent(Keep.Purpose purpose, long millis, long now) {
+    if (purpose == Keep.Purpose.MANUAL) {
+      wholeLeaseMillis = Math.min(wholeLeaseMillis, millis);
+    }
     if (millis < leaseMillis) {
       leastNotice = 0;
     }

@@ -111,7 +111,7 @@ final class Keep extends FollowUp {
             ? grant.sendKeep(connection, leaseMillis, this, now)
             : grant.sendRecord(connection, leaseMillis, record, this, now);
     if (purpose != Purpose.FINAL) {
-      grant.keepSent(leaseMillis, now);
+      grant.keepSent(purpose, leaseMillis, now);
     }
   }
 
