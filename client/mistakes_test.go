@@ -32,6 +32,13 @@ func TestShortenedLeaseIsLogged(t *testing.T) {
 			_, err := c.Resume(bg, "k", nextToken(), Lease(asked))
 			return err
 		},
+		"Keep after Resume": func(_ *world, c *Client) error {
+			lock, err := c.Resume(bg, "k", nextToken(), Lease(time.Minute))
+			if err != nil {
+				return err
+			}
+			return lock.Keep(bg, asked)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(w *world) {
@@ -41,7 +48,7 @@ func TestShortenedLeaseIsLogged(t *testing.T) {
 				wantErr(t, call(w, c), nil, Happened)
 				wantErr(t, call(w, c), nil, Happened)
 				log.want(t, 1, shortened)
-				log.want(t, 1, "asked=300h0m0s granted=1h0m0s")
+				log.want(t, 1, "key=k asked=300h0m0s granted=1h0m0s")
 			})
 		})
 	}

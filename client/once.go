@@ -257,9 +257,9 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 	}
 	beside := func(suffix string) string { return key[:min(len(key), protocol.MaxKey-len(suffix))] + suffix }
 	began, wait := time.Now(), max(c.cfg.retryFor, onceWait)
-	l, err := c.acquire(ctx, beside(probe), params{Options: machine.Options{Wait: wait, Lease: period, Share: protocol.AnyShare, IsProbe: true}})
+	l, err := c.acquire(ctx, beside(probe), params{Options: machine.Options{Wait: wait, Lease: period, Share: protocol.AnyShare, IsInternal: true}})
 	if errors.Is(err, errors.ErrUnsupported) {
-		l, err = c.acquire(ctx, beside("#max"+rand.Text()), params{Options: machine.Options{Wait: wait, Lease: period, IsProbe: true}})
+		l, err = c.acquire(ctx, beside("#max"+rand.Text()), params{Options: machine.Options{Wait: wait, Lease: period, IsInternal: true}})
 	}
 	if err != nil {
 		return err

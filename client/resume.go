@@ -69,7 +69,7 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Duration) (*Lock, error) {
 	giveUpAt := time.Now().Add(machine.DeliverFor)
 	for {
-		claim, err := c.acquire(ctx, key, params{Options: machine.Options{Wait: claimWait, Lease: lease, Renews: true}})
+		claim, err := c.acquire(ctx, key, params{Options: machine.Options{Wait: claimWait, Lease: lease, Renews: true, IsInternal: true}})
 		e, failed := errors.AsType[*Error](err)
 		if !failed {
 			return claim, nil

@@ -27,8 +27,8 @@ type Options struct {
 	Renews  bool
 	// IsQuiet says that a long wait is normal, and is not logged.
 	IsQuiet bool
-	// IsProbe says that the lease is the client's own question for the longest one.
-	IsProbe bool
+	// IsInternal says that the key is the client's own: a claim, or the probe of once.
+	IsInternal bool
 	// AwaitsServer is for a block that is skipped if its key is busy. Its 200 ms don't end it while no
 	// server has served it (SPEC.md 13.7).
 	AwaitsServer bool

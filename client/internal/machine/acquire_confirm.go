@@ -27,7 +27,7 @@ func (a *acquire) granted(r *request, ans *answer) {
 	g.keepCap = a.keepCap
 	g.setLease(ans.Lease, start)
 	g.enter(a.line)
-	if !a.IsProbe {
+	if !a.IsInternal {
 		m.warnIfShortened(a.key, a.Lease, ans.Lease, a.began)
 	}
 

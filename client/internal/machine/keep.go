@@ -306,6 +306,8 @@ func (k *keep) extended(r *request, ans *answer) {
 	g.origin = r.conn
 	if k.setsAsked {
 		g.asked = k.lease
+	}
+	if k.setsAsked && !g.isClaim() {
 		k.m.warnIfShortened(g.key, k.lease, ans.Lease, r.sent)
 	}
 	if k.hasStray && k.lease == 0 {

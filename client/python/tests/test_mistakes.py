@@ -39,6 +39,17 @@ def test_a_shortened_lease_is_logged_once(stile_node: str, caplog: pytest.LogCap
         assert f"of 'door' from {asked} s to 86400 s: check its unit" in message
 
 
+def test_the_warning_names_a_resumed_lock_and_not_its_claim(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+    with stile.Client(stile_node, retry_for=30) as locks:
+        first = locks.acquire("door")
+        first.detach()
+        with locks.resume("door", first.token, lease=300000) as lock:
+            lock.keep(400000)
+    logged = shortened(caplog.messages)
+    assert len(logged) == 2
+    assert all("of 'door' from" in message for message in logged)
+
+
 def test_the_probe_of_once_is_not_the_users_lease(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
     with stile.Client(stile_node, retry_for=30) as locks, pytest.raises(ValueError, match="max-lease"):
         locks.run_once("job", 300000, lambda _: None)

@@ -53,8 +53,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	only: Conn | undefined;
 	/** Set for a try that waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
 	awaitsNode = false;
-	/** Set if the lease is the client's own question for the longest one. */
-	isProbe = false;
+	/** Set if the key is the client's own: a claim, or the probe of once. */
+	isInternal = false;
 	/** The connection that has answered the call, or else the one that was asked last. */
 	askedOn: Conn | undefined;
 	/** Set if the call has failed while a server may have its nonce. */
@@ -458,7 +458,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private granted(request: Request, answer: wire.Answer, now: number): void {
 		const { conn } = request;
 		const grant = new Grant(this.machine, conn, this.key, answer.token, answer.leaseMs);
-		if (!this.isProbe) {
+		if (!this.isInternal) {
 			this.machine.shortened.check(this.key, this.leaseMs, answer.leaseMs, now - this.began);
 		}
 		if (this.doubted) {

@@ -144,7 +144,7 @@ interface Purpose {
 	/** Whether the lock is the user's, so that the hook hears of it and the client's maxHoldMs applies. */
 	isReported?: boolean;
 	awaitsNode?: boolean;
-	isProbe?: boolean;
+	isInternal?: boolean;
 	partOf?: Wait;
 	/** The call's place among the calls for the key, if it has one already. */
 	number?: number | undefined;
@@ -266,7 +266,7 @@ export class Client implements AsyncDisposable {
 		wait: number,
 		{ leaseMs, share, value, maxHoldMs }: Terms,
 		{ signal, renew = true }: AcquireOptions,
-		{ leads = false, awaitsNode = false, isProbe = false, partOf, number }: Purpose,
+		{ leads = false, awaitsNode = false, isInternal = false, partOf, number }: Purpose,
 	): Promise<Lock> {
 		const { machine } = this.#driver;
 		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
@@ -279,7 +279,7 @@ export class Client implements AsyncDisposable {
 				call.number = number ?? call.number;
 				call.partOf = partOf;
 				call.awaitsNode = awaitsNode;
-				call.isProbe = isProbe;
+				call.isInternal = isInternal;
 				return call;
 			},
 			toLock,
@@ -688,7 +688,11 @@ export class Client implements AsyncDisposable {
 			holder: () => this.holder(key, { signal }),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.
 			acquire: (which: string, options: AcquireOptions) =>
-				this.#acquire(which, options, which === key ? { partOf: whole } : { isReported: false, isProbe: true, partOf: QUIET }),
+				this.#acquire(
+					which,
+					options,
+					which === key ? { partOf: whole } : { isReported: false, isInternal: true, partOf: QUIET },
+				),
 			remove: (token: bigint) =>
 				ended<void>((resolve, reject) => {
 					signal?.throwIfAborted(); // the sleep was cut short

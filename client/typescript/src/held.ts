@@ -793,7 +793,7 @@ export class Keep extends Call implements Owner {
 		} else if (this.onlyVerifies && answer.op === request.op) {
 			this.verified(request, answer, now);
 		} else if (answer.op === "K") {
-			if (!this.isLast) {
+			if (!this.isLast && !this.grant.isClaim) {
 				this.machine.shortened.check(this.grant.key, this.askedMs, answer.leaseMs, now - request.sent);
 			}
 			this.grant.noteCap(request.sent, answer.leaseMs, this.leaseMs);

@@ -79,6 +79,7 @@ export class Resume {
 	private askForClaim(now: number): void {
 		const next = () => this.host.act((_, now) => this.claimAnswered(call, now));
 		const call: Acquire = new Acquire(this.host.machine, claimKey(this.key, this.token), CLAIM_WAIT, this.leaseMs, next);
+		call.isInternal = true;
 		this.begin(call, now);
 	}
 
@@ -128,6 +129,7 @@ export class Resume {
 			return claimLost(this.name);
 		}
 		const { request, answer } = result;
+		this.host.machine.shortened.check(this.key, this.leaseMs, answer.leaseMs, now - request.sent);
 		const grant = new ResumedGrant(claim, request.conn, this.key, this.token, answer.leaseMs);
 		grant.lease(request.sent, answer.leaseMs);
 		grant.since = request.sent;

@@ -17,13 +17,17 @@ test("a real node's shortened lease is logged once, and a lease that ran out is 
 	await locks.lock("door", () => {}, { leaseMs: 300_000_000 });
 	await locks.lock("door", () => {}, { leaseMs: 300_000_000 });
 	await locks.lock("door", (lock) => lock.keep(400_000_000));
+	const { token } = (await locks.acquire("door")).detach();
+	const resumed = await locks.resume("door", token, { leaseMs: 410_000_000 });
+	await resumed.keep(420_000_000);
+	await resumed.release();
 	await assert.rejects(
 		locks.runOnce("job", 500_000_000, () => {}),
 		/max-lease/,
 	);
 	assert.deepEqual(
 		shortened(messages).map((message) => /of "door" from (\d+) ms to 86400000 ms: check its unit/.exec(message)?.[1]),
-		["300000000", "400000000"],
+		["300000000", "400000000", "410000000", "420000000"],
 	);
 
 	const lock = await locks.acquire("door", { renew: false });

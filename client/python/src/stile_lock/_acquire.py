@@ -61,7 +61,7 @@ class Acquire(Routed):
     part_of: Call | None = None  # the call of the user, if that takes several acquires
     _first: Conn | None = None
     until_served = False  # it tries once, and waits for a node beyond the 200 ms (SPEC.md 13.7)
-    is_probe = False
+    is_internal = False
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
     _second_try: SecondTry | None = None
@@ -409,7 +409,7 @@ class Acquire(Routed):
         conn = request.conn
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
-        if self.lease_ms and not self.is_probe:
+        if self.lease_ms and not self.is_internal:
             self.machine.shortened.check(self.key, self.lease_ms, answer.lease_ms, now - self._began)
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
@@ -630,10 +630,10 @@ class Acquire(Routed):
                 del self.machine.lines[self.key]
 
 
-class Probe(Acquire):
-    """Asks for a lease only to learn the servers' longest one."""
+class InternalAcquire(Acquire):
+    """Acquires a key of the client's own: a claim, or the probe of once."""
 
-    is_probe = True
+    is_internal = True
 
 
 class Confirming(Owner):

@@ -566,7 +566,7 @@ class Keep(Call):
         super().__init__(grant.machine, notify)
         self.grant = grant
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
-        self.asked_ms = lease_ms
+        self.asked_ms = lease_ms  # 0: as much as was granted last
         self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
         self.sent = -NEVER

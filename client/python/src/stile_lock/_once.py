@@ -12,7 +12,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import Literal
 
 from . import _wire as wire
-from ._acquire import Acquire, Probe
+from ._acquire import Acquire, InternalAcquire
 from ._call import Pause
 from ._errors import LeaseLost, NotGranted, Undelivered, Unsupported
 from ._held import Delivery, Finish, Keep
@@ -194,10 +194,10 @@ class OnceCall(Script):
         suffix, limits = (b"#max", "max-lease") if self._share == 1 else (b"#hold", "max-lease and max-hold")
         asked, key, ms = self._now, self._key[: 255 - len(suffix)] + suffix, wire.milliseconds(needed)
         try:
-            yield (probe := Probe(self.machine, key, 0, ms, share=0))
+            yield (probe := InternalAcquire(self.machine, key, 0, ms, share=0))
         except Unsupported:  # without readers, only a key that nobody uses again is in nobody's way
             key = b"%b#%d" % (self._key[:234], self.grants[0].token)
-            yield (probe := Probe(self.machine, key, 0, ms))
+            yield (probe := InternalAcquire(self.machine, key, 0, ms))
         assert probe.grant
         probe.grant.release(probe.grant.delivery(), self._now)
         if probe.grant.lease + self._now - asked < needed - 0.001:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from . import _wire as wire
-from ._acquire import Acquire
+from ._acquire import InternalAcquire
 from ._conn import Conn, Request
 from ._errors import AlreadyResumed, LeaseLost, NoActive, NoConnection, NotGranted, NotHeld
 from ._held import CLAIM_LOST, COUNTED, Delivery, Grant, Keep
@@ -158,6 +158,7 @@ def keep_with(keep: Keep, claim: Grant) -> Keep:
         claim.machine.callbacks.append(notify)
 
     keep.notify, claims_keep = ended, Keep(claim, keep.lease_ms, ended)
+    claims_keep.asked_ms = 0  # a warning names the lock, and not its claim
     keeps = [keep, claims_keep]
     return claims_keep
 
@@ -207,6 +208,7 @@ class Resume(Script):
         if self._token in self.machine.grants:
             raise NotHeld(f"{self._name}: this client has that lock already: detach it first")
         self._check_claim()
+        self.machine.shortened.check(self._key, self._lease_ms, keep.lease_ms, self._now - keep.sent)
         grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._share)
         grant.on_lost = self._on_lost
         if keep.copy_lost:  # with 0, that copy has asked for the lease in this answer (SPEC.md 13.11)
@@ -221,7 +223,7 @@ class Resume(Script):
         key = claim_key(self._key, self._token)
         ends = self._now + max(CLAIM_FOR, self.machine.retry_for or 0)
         while not self.grants:
-            call = Acquire(self.machine, key, CLAIM_WAIT_MS, self._lease_ms, True, None, self._claim_lost)
+            call = InternalAcquire(self.machine, key, CLAIM_WAIT_MS, self._lease_ms, True, None, self._claim_lost)
             try:
                 yield from self._hold(call)
             except NotGranted as error:

@@ -509,7 +509,7 @@ impl Grant {
                     self.renewal_lease = keep.lease.unwrap_or(lease);
                     if keep.call.is_none() {
                         self.allow_for_shrinking(lease, end, m.now);
-                    } else if !self.is_left {
+                    } else if !self.is_left && !self.options.is_claim {
                         m.warn_if_shortened(&self.key, self.renewal_lease, lease, request.sent);
                     }
                     self.whole_lease = self.whole_lease.max(lease.min(self.shortest_unanswered));

@@ -35,6 +35,17 @@ async fn shortened_lease_is_logged_once_and_for_ten_lengths() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn warning_names_a_resumed_lock_and_not_its_claim() {
+    let (_cluster, client) = granting_a_minute().await;
+    let (_, token) = client.acquire("door").await.unwrap().detach().unwrap();
+    let lock = client.acquire("door").lease(HOUR).resume(token).await.unwrap();
+    lock.keep(HOUR * 2).await.unwrap();
+    let logged = shortened();
+    assert_eq!(logged.len(), 2);
+    assert!(logged.iter().all(|text| text.contains("of \"door\" from")), "{logged:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn renewals_and_the_probe_of_once_are_not_logged() {
     let (cluster, client) = granting_a_minute().await;
     let ran: crate::Result<_> = client.acquire("job").run_once(HOUR, async |_| Ok(())).await;

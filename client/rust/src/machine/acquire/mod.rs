@@ -326,11 +326,16 @@ impl Acquire {
         if self.restarts > MAX_RESTARTS { self.fail(error, m) } else { self.send(conn, m) }
     }
 
+    fn warn_if_shortened(&self, granted: Duration, m: &mut Machine) {
+        let is_users = !self.options.is_probe && !self.options.is_claim;
+        if let Some(asked) = self.options.lease.filter(|_| is_users) {
+            m.warn_if_shortened(&self.key, asked, granted, self.began);
+        }
+    }
+
     fn granted(&mut self, request: &Request, token: u64, length: Duration, m: &mut Machine) {
         m.tokens.insert(token);
-        if let Some(asked) = self.options.lease.filter(|_| !self.options.is_probe) {
-            m.warn_if_shortened(&self.key, asked, length, self.began);
-        }
+        self.warn_if_shortened(length, m);
         let conn = m.pool.open(request.position.conn);
         let lease = Lease { token, conn: conn.id, length, start: conn.last_answered };
         let left = lease.end().saturating_sub(m.now);

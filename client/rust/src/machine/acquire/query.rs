@@ -90,6 +90,7 @@ impl Acquire {
         match *reply {
             Reply::Kept { token, lease: length } => {
                 m.tokens.insert(token);
+                self.warn_if_shortened(length, m);
                 let conn = request.position.conn;
                 return self.hand_out(Lease { token, conn, length, start: request.sent }, m);
             }

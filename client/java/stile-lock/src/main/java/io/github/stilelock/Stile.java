@@ -341,7 +341,7 @@ public final class Stile implements AutoCloseable {
     long giveUpAt = driver.now() + driver.askForClaimNanos();
     while (true) {
       try {
-        return await(driver.acquire(claim));
+        return await(driver.acquireClaim(claim));
       } catch (NotGrantedException e) {
         if (!e.isUnserved()) {
           throw new AlreadyResumedException(

@@ -37,7 +37,9 @@ class MistakesTest extends WithServer {
       for (int i = 0; i < 2; i++) {
         client.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(300_000))).release();
       }
-      try (StileLock lock = client.acquire("door")) {
+      long token = client.acquire("door").detach();
+      LockOptions tooLong = DEFAULTS.withLease(Duration.ofSeconds(350_000));
+      try (StileLock lock = client.resume("door", token, tooLong)) {
         for (int i = 0; i < 20; i++) {
           lock.keep(Duration.ofSeconds(400_000 + i));
         }
@@ -46,7 +48,8 @@ class MistakesTest extends WithServer {
     await().until(() -> shortened().size() >= 10);
     assertThat(shortened()).hasSize(10);
     assertThat(shortened().get(0)).contains("\"door\" from 300000 s to 86400 s: check its unit");
-    assertThat(shortened().get(1)).contains("\"door\" from 400000 s to 86400 s");
+    assertThat(shortened().get(1)).contains("\"door\" from 350000 s to 86400 s");
+    assertThat(shortened().get(2)).contains("\"door\" from 400000 s to 86400 s");
   }
 
   @Test

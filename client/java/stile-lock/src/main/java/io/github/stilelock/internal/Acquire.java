@@ -23,8 +23,8 @@ public final class Acquire extends Seeker<Grant> {
   /** When {@link LongWaits} asks who is in the way. */
   long warnAt = NEVER;
 
-  /** Whether the lease is the client's own question for the longest one. */
-  boolean isProbe;
+  /** Whether the key is the client's own: a claim, or the probe of once. */
+  boolean isInternal;
 
   private long began;
   private Terms terms;
@@ -449,7 +449,7 @@ public final class Acquire extends Seeker<Grant> {
     line().leave(this, now);
     grant = new Grant(machine, terms, answer.value(), connection);
     grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
-    if (!isProbe) {
+    if (!isInternal) {
       machine.shortened.check(terms.key(), terms.leaseMillis(), answer.leaseMillis(), now - began);
     }
     long remaining = grant.remaining(now);

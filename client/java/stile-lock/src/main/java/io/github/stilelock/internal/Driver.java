@@ -153,6 +153,13 @@ public final class Driver {
     return acquire;
   }
 
+  public Acquire acquireClaim(Terms terms) {
+    var acquire = new Acquire(machine, terms);
+    acquire.isInternal = true;
+    execute(acquire::start);
+    return acquire;
+  }
+
   public Batch tryAll(List<Terms> terms) {
     var batch = new Batch(machine, terms);
     execute(batch::start);

@@ -447,7 +447,7 @@ public final class Grant {
       } else {
         if (keep.purpose == Keep.Purpose.AUTOMATIC) {
           allowForShrinking(request.sentAt, millis, now);
-        } else {
+        } else if (onClaimLoss == null) {
           machine.shortened.check(terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
         }
         setLease(request.sentAt, millis);

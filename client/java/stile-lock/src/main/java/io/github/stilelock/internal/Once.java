@@ -196,7 +196,7 @@ public final class Once {
         terms.key().substring(0, Math.min(terms.key().length(), 255 - suffix.length())) + suffix;
     long wait = machine.settings.retryForOrDefault().plus(WAIT).toMillis();
     var probe = new Acquire(machine, new Terms(key, wait, leaseMillis, share, false, false));
-    probe.isProbe = true;
+    probe.isInternal = true;
     return run(probe);
   }
 

@@ -53,6 +53,8 @@ final class Resume extends Query<Grant> {
     } else if (claim.remaining(now) == 0) {
       giveUp(claimLost(), now);
     } else {
+      long elapsed = now - request.sentAt;
+      machine.shortened.check(key, terms.leaseMillis(), answer.leaseMillis(), elapsed);
       grant = new Grant(machine, terms, answer.value(), request.connection);
       if (answerLost) {
         grant.keepUnanswered(answer.leaseMillis());
