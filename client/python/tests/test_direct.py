@@ -94,6 +94,16 @@ def test_a_task_uses_its_own_loop(by_machine: list[bytes], stile_node: str, fast
         runner.run(main())
 
 
+def test_a_shortened_lease_ends_the_loan_only_for_its_warning(by_machine: list[bytes], stile_node: str) -> None:
+    with stile.Client(stile_node, connect_timeout=60) as locks:
+        locks.acquire("door", lease=300000).release()
+        lent(locks)
+        by_machine.clear()
+        for _ in range(20):
+            locks.acquire("door", wait=0, lease=300000).release()
+        assert by_machine == []
+
+
 def test_a_lock_that_is_held_beside_a_busy_caller_is_renewed(stile_node: str) -> None:
     with stile.Client(stile_node) as locks:
         lent(locks)

@@ -30,10 +30,13 @@ class ShortenedLeases:
         self._log = log
         self._warned: set[int] = set()
 
-    def check(self, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> None:
+    def needs_warning(self, asked_ms: int, granted_ms: int, elapsed: float) -> bool:
         if not is_shortened(asked_ms, granted_ms, elapsed):
-            return
-        if asked_ms in self._warned or len(self._warned) >= MAX_WARNINGS:
+            return False
+        return asked_ms not in self._warned and len(self._warned) < MAX_WARNINGS
+
+    def check(self, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> None:
+        if not self.needs_warning(asked_ms, granted_ms, elapsed):
             return
         self._warned.add(asked_ms)
         self._log(

@@ -26,7 +26,6 @@ from ._conn import Conn
 from ._errors import Closed, for_caller
 from ._held import Delivery, Grant
 from ._interrupt import is_interrupt
-from ._lengths import is_shortened
 from ._machine import Machine
 from ._runtime import monotonic
 
@@ -336,7 +335,7 @@ class Loan:
         token, lease_ms = int(match[2]), wire.parse_ms(match[3]) or 0
         if lease_ms < LEAST_LEASE_MS or now > asked.sent + PATIENCE:
             return False
-        if asked.lease_ms and is_shortened(asked.lease_ms, lease_ms, now - asked.sent):
+        if asked.lease_ms and self.machine.shortened.needs_warning(asked.lease_ms, lease_ms, now - asked.sent):
             return False  # the machine warns of it
         if asked.max_hold and asked.max_hold * 1000 < LEAST_LEASE_MS:
             return False
