@@ -155,6 +155,33 @@ func TestLeaseIsNamedAsTheUserHasSetIt(t *testing.T) {
 	})
 }
 
+func TestOnceNamesALeaseThatRanOutBeforeItsRecord(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.nodeServer("n0:5625", newNode(), values)
+		_, err := w.client("n0:5625").Once(bg, "k", time.Minute, func(ctx context.Context, _ *Lock) error {
+			s.script(silent)
+			<-ctx.Done()
+			return nil
+		}, Lease(time.Second))
+		if err == nil || !strings.Contains(err.Error(), "(the lease was 1s)") {
+			t.Errorf("got the error %v", err)
+		}
+	})
+}
+
+func TestMaxHoldIsNoLeaseThatRanOut(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("a:1", obliging)
+		err := w.client("a:1").Do(bg, "k", func(context.Context, *Lock) error {
+			time.Sleep(time.Minute)
+			return nil
+		}, Lease(10*time.Second), MaxHold(time.Second))
+		if !errors.Is(err, ErrLeaseLost) || strings.Contains(err.Error(), "the lease was") {
+			t.Errorf("got the error %v", err)
+		}
+	})
+}
+
 func TestHTTPPortIsNamed(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("a:1", obliging, func(s *server) {

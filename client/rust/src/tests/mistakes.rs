@@ -57,6 +57,15 @@ async fn renewals_and_the_probe_of_once_are_not_logged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_grant_is_not_logged() {
+    let (cluster, client) = granting_a_minute().await;
+    cluster.pause(1, ms(800));
+    let lock = client.acquire("door").lease(ms(61_000)).await.unwrap();
+    assert_eq!(lock.lease(), ms(60_000));
+    assert_eq!(shortened(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn lease_that_ran_out_is_named() {
     let (_cluster, client) = Cluster::start().await;
     let lock = client.acquire("door").auto_renew(false).await.unwrap();

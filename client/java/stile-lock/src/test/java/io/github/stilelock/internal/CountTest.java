@@ -52,6 +52,17 @@ class CountTest {
     assertLeft(grant, 198_000);
   }
 
+  /** SPEC.md 13.33. */
+  @Test
+  void lateGrantIsNoShortenedLease() {
+    server.on(
+        "A", (connection, line) -> world.later(800, () -> world.say(connection, "A door 7 9.2")));
+    Acquire acquire = world.start(new Terms("door", Wire.NO_LIMIT, 10_000, 1, false, false));
+    world.run(900);
+    assertThat(acquire.result).isCompleted();
+    assertThat(world.machine.logs).noneMatch(entry -> entry.message().contains("shortened"));
+  }
+
   @Test
   void shorterKeepLowersTheCountWhenItIsSent() {
     Grant grant = hold(true);
