@@ -3,8 +3,11 @@ import { types } from "node:util";
 
 const REMEDY = "Iterate it inside the work and return an array, or call acquire inside the generator";
 
-/** Refuses a generator function before the call waits for its lock. */
+/** Refuses a missing function, or a generator function, before the call waits for its lock. */
 export function checkWork(work: unknown): void {
+	if (typeof work !== "function") {
+		throw new TypeError("the work is not a function: pass the function to run under the lock, or use acquire to get the lock");
+	}
 	if (types.isGeneratorFunction(work)) {
 		throw new TypeError(`the work is a generator function, which would run after the lock was released. ${REMEDY}`);
 	}
