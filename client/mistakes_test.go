@@ -190,7 +190,9 @@ func TestHTTPPortIsNamed(t *testing.T) {
 				return true
 			}
 		})
-		_, err := w.client("a:1").Acquire(bg, "k")
+		var log warnings
+		_, err := w.client("a:1", RetryFor(5*time.Second), log.option()).Acquire(bg, "k")
+		log.want(t, 2, "speaks HTTP") // once for each connection
 		wantErr(t, err, ErrNoConnection, DidNotHappen)
 		if err == nil || !strings.Contains(err.Error(), "a:1: reset: the server speaks HTTP, like a node's admin port") {
 			t.Errorf("got the error %v", err)

@@ -191,11 +191,15 @@ func (n *Conn) misfit(r *request, ans *answer) string {
 
 // malformed names the usual cause of a line that is no answer, which is the wrong port (SPEC.md 13.33).
 func (n *Conn) malformed(line []byte) {
-	if bytes.HasPrefix(line, []byte("HTTP/")) {
+	switch {
+	case !bytes.HasPrefix(line, []byte("HTTP/")):
+		n.violated("a line that is no answer")
+	case n.endpoint.spokeHTTP:
+		n.Closed(errSpeaksHTTP)
+	default:
+		n.endpoint.spokeHTTP = true
 		n.warnAndReset(errSpeaksHTTP)
-		return
 	}
-	n.violated("a line that is no answer")
 }
 
 func (n *Conn) violated(what string) {

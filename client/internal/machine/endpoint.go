@@ -23,6 +23,7 @@ type endpoint struct {
 	lastErr    error  // why it is down
 	lostAt     Time   // when the last live connection ended
 
+	spokeHTTP  bool // that is logged once, and not at each attempt
 	isTrying   bool // an attempt is under way, or is about to begin
 	isDemanded bool // the next attempt begins at restUntil
 	isUrgent   bool // a call waits for the attempt

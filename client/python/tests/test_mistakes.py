@@ -101,7 +101,8 @@ def test_an_http_port_is_named() -> None:
     world = World("s1:1")
     world.servers["s1:1"].on["H"] = "HTTP/1.1 400 Bad Request\r"
     call = world.acquire()
-    world.run(1)
+    world.run(10)
+    assert sum("reset: the server speaks HTTP" in message for message in world.logs) == 2  # once for each connection
     assert "s1:1: the server speaks HTTP, like a node's admin port" in str(call.error)
 
 

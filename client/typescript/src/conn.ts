@@ -32,6 +32,7 @@ export interface ConnHost {
 
 /** What a connection needs of the endpoint that dialled it. */
 export interface Home {
+	spokeHttp: boolean;
 	readonly address: Address;
 	readonly listed: boolean;
 	readonly spare: boolean;
@@ -262,7 +263,11 @@ export class Conn {
 		}
 		for (const line of this.lines.feed(data)) {
 			const answer = wire.parseAnswer(line);
-			const wrong = answer ? this.take(answer, now) : whyMalformed(line);
+			if (!answer) {
+				this.malformed(line, now);
+				return;
+			}
+			const wrong = this.take(answer, now);
 			if (wrong) {
 				this.reset(wrong, now);
 			}
@@ -276,6 +281,19 @@ export class Conn {
 		}
 		this.writeUnsent();
 		this.machine.fill(now);
+	}
+
+	/** The usual cause is the wrong port (SPEC.md 13.33). */
+	private malformed(line: string, now: number): void {
+		const speaksHttp = "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default";
+		if (!line.startsWith("HTTP/")) {
+			this.reset(`the server sent "${wire.show(line)}", which is malformed`, now);
+		} else if (this.endpoint.spokeHttp) {
+			this.fail(speaksHttp, now);
+		} else {
+			this.endpoint.spokeHttp = true;
+			this.reset(speaksHttp, now);
+		}
 	}
 
 	/** Passes an answer to its request. Returns the protocol error if it matches none. */
@@ -372,12 +390,4 @@ export class Conn {
 		}
 		return this.unanswered.size ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
 	}
-}
-
-/** The usual cause is the wrong port (SPEC.md 13.33). */
-function whyMalformed(line: string): string {
-	if (line.startsWith("HTTP/")) {
-		return "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default";
-	}
-	return `the server sent "${wire.show(line)}", which is malformed`;
 }

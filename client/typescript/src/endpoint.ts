@@ -40,6 +40,7 @@ export class Endpoint implements Home {
 	conn: Conn | undefined; // also while its hello is unanswered
 	spare = false; // the server redirected, so it is tried last
 	dialling = false; // a dial or a hello is scheduled or in progress
+	spokeHttp = false; // that is logged once, and not at each dial
 	attempt = 0;
 	/** The last logged warning about a redirect. */
 	warning = "";

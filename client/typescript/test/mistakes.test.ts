@@ -74,7 +74,8 @@ test("an HTTP port is named", () => {
 		server.script = () => "HTTP/1.1 400 Bad Request\r";
 	});
 	const caller = world.acquire("door");
-	world.run(1000);
+	world.run(10_000);
+	assert.equal(world.logs.filter((message) => message.includes("reset: the server speaks HTTP")).length, 2);
 	assert.match(caller.error?.message ?? "", /the server speaks HTTP, like a node's admin port/);
 });
 
@@ -82,4 +83,11 @@ test("connect says what it expects, and shows no secret", () => {
 	for (const wrong of [{ host: "lock1", port: 5625, secret: "hush" }, [{ host: "lock1" }], 5625, new URL("tcp://lock1")]) {
 		assert.throws(() => connect(wrong as never), { name: "TypeError", message: /^(?!.*hush).*like connect\("lock1:5625/ });
 	}
+});
+
+test("lock without work is refused before the wait", async () => {
+	await using server = await startRealServer();
+	await using locks = connect(server.addresses, patient);
+	await using _held = await locks.acquire("door");
+	await assert.rejects(locks.lock("door", { waitMs: 5 } as never), { name: "TypeError", message: /use acquire/ });
 });

@@ -46,6 +46,7 @@ class Home(Protocol):
     """What a connection needs of its endpoint."""
 
     address: Address
+    spoke_http: bool
 
     def serves(self, conn: Conn, now: float) -> None: ...
     def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None: ...
@@ -225,7 +226,7 @@ class Conn:
         for line in self._lines.feed(data):
             answer = wire.parse_answer(line)
             if answer is None:
-                self.reset(SPEAKS_HTTP if line.startswith(b"HTTP/") else "the server sent a malformed answer", now)
+                self._malformed(line, now)
             else:
                 self._answer(answer, now)
             if self.dead:
@@ -269,6 +270,15 @@ class Conn:
             self.machine.troubles += 1
         if request.owner:
             request.owner.answered(request, answer, now)
+
+    def _malformed(self, line: bytes, now: float) -> None:
+        if not line.startswith(b"HTTP/"):
+            self.reset("the server sent a malformed answer", now)
+        elif self.endpoint.spoke_http:
+            self.fail(SPEAKS_HTTP, now)
+        else:
+            self.endpoint.spoke_http = True
+            self.reset(SPEAKS_HTTP, now)
 
     def reset(self, reason: str, now: float) -> None:
         """Resets the connection after a protocol error."""

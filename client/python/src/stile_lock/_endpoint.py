@@ -47,6 +47,7 @@ class Endpoint:
         self.machine, self.address, self.listed = machine, address, listed
         self.conn: Conn | None = None  # also while its hello is unanswered
         self.why = "no connection yet"
+        self.spoke_http = False  # that is logged once, and not at each try
         self.spare = False  # the server redirected, so it is tried last
         self.trying = False  # a dial or a hello is scheduled or in progress
         self.attempt = 0

@@ -73,6 +73,8 @@ pub(super) struct Endpoint {
     pub last_success: u64,
     /// The redirect that was refused last. It is logged once, not with every request.
     pub refused_redirect: Option<Address>,
+    /// That is logged once, and not at each dial.
+    pub spoke_http: bool,
     retire_at: Time,
     connect_timeout: Duration,
     /// A call waits for the next or the current dial.
@@ -99,6 +101,7 @@ impl Endpoint {
             last_failure: 0,
             last_success: 0,
             refused_redirect: None,
+            spoke_http: false,
             connect_timeout,
             demanded: false,
             backoff_until: Time::ZERO,

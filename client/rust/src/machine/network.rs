@@ -188,7 +188,11 @@ impl Machine {
         if let Err(reason) = self.read_lines(id, data) {
             let peer = &self.pool.open(id).peer;
             let message = format!("{peer}: resetting the connection: {reason}");
-            self.log(Level::Warn, message);
+            let spoke_http = |endpoint: &mut Endpoint| mem::replace(&mut endpoint.spoke_http, true);
+            let is_repeat = reason == SPEAKS_HTTP && self.pool.endpoint(id).is_some_and(spoke_http);
+            if !is_repeat {
+                self.log(Level::Warn, message);
+            }
             self.disconnected(id, &reason);
         }
         self.resume_awaiting_places();
@@ -305,12 +309,13 @@ impl Machine {
     }
 }
 
+const SPEAKS_HTTP: &str = "the server speaks HTTP, like a node's admin port: \
+                           use the node's client port, which is 5625 by default";
+
 /// The usual cause is the wrong port (SPEC.md 13.33).
 fn why_malformed(line: &[u8]) -> String {
     if line.starts_with(b"HTTP/") {
-        return "the server speaks HTTP, like a node's admin port: \
-                use the node's client port, which is 5625 by default"
-            .into();
+        return SPEAKS_HTTP.into();
     }
     format!("not an answer of a Stile server: {}", line.escape_ascii())
 }

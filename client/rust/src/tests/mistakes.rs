@@ -93,4 +93,8 @@ async fn http_port_is_named() {
     sleep(ms(100)).await;
     let logged = warnings().concat();
     assert!(logged.contains("the server speaks HTTP, like a node's admin port"), "{logged}");
+    sleep(ms(4000)).await;
+    cluster.say(1, "HTTP/1.1 400 Bad Request\r");
+    sleep(ms(100)).await;
+    assert_eq!(warnings(), [""; 0]);
 }
