@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20261229114536-bc93ab6571f1 // indirect
+require github.com/stile-lock/stile/client v0.0.0-20261230094349-304ac8295095 // indirect
