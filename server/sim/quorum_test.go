@@ -37,7 +37,7 @@ func TestReasonWithoutMajority(t *testing.T) {
 	}
 	w.nodes[0].start()
 	w.run(3 * time.Second)
-	says(0, "every node of --peers")
+	says(0, "all nodes in --peers")
 	w.nodes[1].start()
 	w.nodes[2].peers = contract.List{{ID: 0, Addr: "n0:1"}, {ID: 2, Addr: "n2:1"}}
 	w.nodes[2].start()
