@@ -1,9 +1,9 @@
 package machine
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -192,7 +192,7 @@ func (n *Conn) misfit(r *request, ans *answer) string {
 // malformed names the usual cause of a line that is no answer, which is the wrong port (SPEC.md 13.33).
 func (n *Conn) malformed(line []byte) {
 	switch {
-	case !bytes.HasPrefix(line, []byte("HTTP/")):
+	case !strings.HasPrefix(string(line), "HTTP/"):
 		n.violated("a line that is no answer")
 	case n.endpoint.spokeHTTP:
 		n.Closed(errSpeaksHTTP)
