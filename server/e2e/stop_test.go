@@ -143,7 +143,7 @@ func TestSecondSignalEndsItAtOnce(t *testing.T) {
 			if d := time.Since(begin); d > tooLate {
 				t.Errorf("ended after %v", d)
 			}
-			n.waitFor("exits at once")
+			n.waitFor("got a second signal")
 		})
 	}
 }
