@@ -15,6 +15,7 @@ type Table struct {
 	MinWidth int
 	// WholeFirst keeps the cells of the first column whole. That column shrinks
 	// before any other, and a cell that is too wide gets a line of its own.
+	// stile itself doesn't set it. It stays because it is part of a released API.
 	WholeFirst bool
 }
 
