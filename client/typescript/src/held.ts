@@ -54,7 +54,7 @@ export interface HeldHost {
 	log(level: Level, message: string): void;
 	forget(token: string): void;
 	untie(grant: Grant, now: number): void;
-	wake(now: number): void;
+	wakeKey(key: string, now: number): void;
 }
 
 export type Notify = (error: StileError | undefined) => void;
@@ -594,7 +594,7 @@ export class Delivery extends Call implements Owner {
 			this.onConfirmed?.(now);
 		}
 		if (request.isAwaited) {
-			this.machine.wake(now);
+			this.machine.wakeKey(this.key, now);
 		}
 	}
 

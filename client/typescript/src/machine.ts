@@ -210,6 +210,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		this.fill(now);
 	}
 
+	/** Resumes the calls that wait for the answer to a release of this key. */
+	wakeKey(key: string, now: number): void {
+		this.orders.get(key)?.advance(now);
+	}
+
 	fill(now: number): void {
 		this.pool.fill(now);
 	}

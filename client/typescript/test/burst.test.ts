@@ -1,0 +1,26 @@
+/** The work of many callers grows with their number, and no faster. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Order } from "../src/order.js";
+import { World } from "./world.js";
+
+test("the answer to a release wakes only the callers of its key", (t) => {
+	const world = new World(1);
+	const keys = Array.from({ length: 2000 }, (_, i) => `key/${i}`);
+	const holders = keys.map((key) => world.acquire(key));
+	world.run(100);
+	for (const holder of holders) {
+		world.release(holder);
+	}
+	let looks = 0;
+	const { before } = Order.prototype;
+	t.after(() => Object.assign(Order.prototype, { before }));
+	Order.prototype.before = function (caller) {
+		looks++;
+		return before.call(this, caller);
+	};
+	const callers = keys.map((key) => world.acquire(key));
+	world.run(100);
+	assert.ok(callers.every(({ grant }) => grant?.held));
+	assert.ok(looks > keys.length && looks < 5 * keys.length, `the callers looked for a connection ${looks} times`);
+});
