@@ -1,9 +1,10 @@
 import { randomBytes } from "node:crypto";
-import { debuglog, inspect } from "node:util";
+import { inspect } from "node:util";
 import { Acquire, type Wait } from "./acquire.js";
 import { parseAddresses } from "./address.js";
 import { monotonic, sleep } from "./clock.js";
-import { Driver, type Log, logSafely } from "./driver.js";
+import { defaultLog, defaultLogWritten } from "./default-log.js";
+import { Driver } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
 import { type Environment, readEnvironment } from "./environment.js";
 import {
@@ -16,7 +17,7 @@ import {
 	UndeliveredError,
 	UnsupportedError,
 } from "./errors.js";
-import { type Emit, guarded } from "./events.js";
+import { type Emit, guarded, type StileEvent } from "./events.js";
 import { retryAfterReleases } from "./fast.js";
 import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
@@ -26,6 +27,7 @@ import { LEASE_DECIDES } from "./lifeline.js";
 import { whyNoLifelines } from "./lifeline-socket.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
+import { logSafely } from "./log.js";
 import { misspeltWarnings } from "./misspelt.js";
 import { Job, type OnceResult } from "./once.js";
 import {
@@ -67,16 +69,6 @@ const RESIGN_WITHIN = 5000; // how long close() waits for the work of a leader t
 const WATCH_WAIT = 30_000; // ends a request that its caller has given up
 const MAX_KEYS = 1000;
 const QUIET: Wait = { waitsSince: Number.POSITIVE_INFINITY, done: false };
-
-const debug = debuglog("stile-lock");
-
-const defaultLog: Log = (level, message) => {
-	if (level === "warn") {
-		process.emitWarning(message, "StileWarning");
-	} else {
-		debug("%s", message);
-	}
-};
 
 /**
  * Connects to the servers of one cluster in the background. A server that is down is not an error. Create one client per
@@ -201,7 +193,8 @@ export class Client implements AsyncDisposable {
 		if (onEvent !== undefined && typeof onEvent !== "function") {
 			throw new TypeError(`onEvent is ${inspect(onEvent)}: it must be a function`);
 		}
-		this.#emit = onEvent && guarded(onEvent, (message) => this.#driver.log("warn", message));
+		const emit = onEvent && guarded(onEvent, (message) => this.#driver.warn("onEvent failed", message));
+		this.#emit = emit;
 		this.#maxHoldMs = toMaxHold(options.maxHoldMs);
 		const freeAfterExitMs = toExitDelay(options);
 		const settings = {
@@ -214,7 +207,7 @@ export class Client implements AsyncDisposable {
 			freeAfterExitMs,
 			nonces: (freeAfterExitMs === undefined ? "" : "exit-") + randomBytes(12).toString("base64url"),
 			random: Math.random,
-			emit: this.#emit,
+			emit: emit && ((event: StileEvent) => this.#driver.report(() => emit(event))),
 		};
 		const tls = toTls(options.tls);
 		this.#driver = new Driver(
@@ -565,7 +558,7 @@ export class Client implements AsyncDisposable {
 					throw error;
 				}
 				if (!(hasWarnedOfValues && awaitsValues(error))) {
-					this.#driver.log("warn", `watch "${key}": ${error.message}`);
+					this.#driver.warn("a watch failed", `watch "${key}": ${error.message}`);
 				}
 				hasWarnedOfValues ||= awaitsValues(error);
 				await sleep(pauses.after(undefined), stop);
@@ -625,7 +618,7 @@ export class Client implements AsyncDisposable {
 				hasWarnedOfValues ||= mayPass;
 				if (!stop.aborted && !isRepeated) {
 					const what = began === undefined ? "cannot lead" : "the term has ended";
-					this.#driver.log("warn", `lead "${key}": ${what}: ${messageOf(error)}`);
+					this.#driver.warn(`lead: ${what}`, `lead "${key}": ${what}: ${messageOf(error)}`);
 				}
 			}
 			const pause = pauses.after(began === undefined ? undefined : monotonic() - began);
@@ -683,7 +676,7 @@ export class Client implements AsyncDisposable {
 			retryForMs: machine.retryForMs ?? RETRY_FOR,
 			wall: () => Date.now(),
 			monotonic,
-			warn: (message: string) => this.#driver.log("warn", message),
+			warn: (message: string, text: string) => this.#driver.warn(text, message),
 			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
 			holder: () => this.holder(key, { signal }),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.
@@ -730,6 +723,7 @@ export class Client implements AsyncDisposable {
 			await within(RESIGN_WITHIN, Promise.allSettled(this.#terms));
 		}
 		await this.#driver.close();
+		await defaultLogWritten();
 	}
 
 	[Symbol.asyncDispose](): Promise<void> {

@@ -5,12 +5,13 @@ import * as net from "node:net";
 import * as tls from "node:tls";
 import { Address } from "./address.js";
 import { clearInterval, clearTimeout, monotonic, nextTick, setImmediate, setInterval, setTimeout } from "./clock.js";
-import type { Conn, Level } from "./conn.js";
+import type { Conn } from "./conn.js";
 import type { Dial, Endpoint, Target } from "./endpoint.js";
 import { messageOf } from "./foreign.js";
 import { HangingDials } from "./hanging-dials.js";
 import { Lifelines } from "./lifeline.js";
 import { LifelineSocket } from "./lifeline-socket.js";
+import { ClientLog, type Log } from "./log.js";
 import { Machine, type Settings } from "./machine.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
 import { Timer } from "./timers.js";
@@ -20,16 +21,6 @@ const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const PREPARE_WITHIN = 30_000; // for the lookup of a name, and for the secret
 const LONGEST_SLEEP = 3_600_000;
-
-export type Log = (level: Level, message: string) => void;
-
-export function logSafely(log: Log, level: Level, message: string): void {
-	try {
-		log(level, message);
-	} catch {
-		// A broken logger must not cost a lock.
-	}
-}
 
 /** The sockets of a connection. Without TLS they are the same. */
 interface Link {
@@ -59,14 +50,20 @@ export class Driver {
 	private closing: Promise<void> | undefined;
 	private stopping: Promise<unknown> | undefined;
 	private isStopped = false;
+	private readonly log: ClientLog;
+	/** The calls of the user's hook that wait until all work is told. */
+	private readonly reports: (() => void)[] = [];
+	/** Whether the machine's callbacks, the hook or the log are running. These may call the client. */
+	private isTelling = false;
 
 	constructor(
 		settings: Settings,
 		private readonly secret: Secret | undefined,
 		readonly tls: (() => tls.ConnectionOptions) | undefined,
-		private readonly logger: Log,
+		logger: Log,
 		readonly fastRelease: boolean,
 	) {
+		this.log = new ClientLog(logger);
 		this.machine = new Machine(settings, monotonic());
 		const { name, nonces: tie, freeAfterExitMs: delayMs } = settings;
 		if (delayMs !== undefined) {
@@ -107,6 +104,7 @@ export class Driver {
 		this.afterInput = () => this.stopIfFinished();
 		this.act((machine, now) => machine.abandon(deliveries, now));
 		await this.stopping;
+		this.log.flush();
 	}
 
 	private untilSettled(): Promise<void> {
@@ -143,19 +141,27 @@ export class Driver {
 		this.stopping = Promise.all([...this.links.values()].map(end));
 	}
 
-	log(level: Level, message: string): void {
-		logSafely(this.logger, level, message);
+	/** Warns about a single lock or call. `text` is the same for all of them. */
+	warn(text: string, message: string): void {
+		this.machine.log("warn", message, text);
+		this.runReports();
+	}
+
+	releaseFailed(error: unknown): void {
+		this.warn("a release failed", messageOf(error));
+	}
+
+	/** Calls the user's hook once the work of every lost lock is told. */
+	report(emit: () => void): void {
+		this.reports.push(emit);
+		this.runReports();
 	}
 
 	/** Applies the machine's effects. */
 	settle(): void {
 		const { machine } = this;
-		while (machine.callbacks.length > 0) {
-			for (const tell of machine.callbacks.splice(0)) {
-				tell();
-			}
-		}
-		if (machine.logs.length + machine.resets.length + machine.dials.length > 0) {
+		this.runCallbacks();
+		if (machine.resets.length + machine.dials.length > 0) {
 			this.settleRare();
 		}
 		if (machine.writes.length > 0 && !this.flushes) {
@@ -176,13 +182,40 @@ export class Driver {
 		}
 		this.afterInput?.();
 		this.sleep();
+		this.runReports();
+	}
+
+	private runCallbacks(): void {
+		const { machine, isTelling } = this;
+		this.isTelling = true;
+		try {
+			while (machine.callbacks.length > 0) {
+				for (const tell of machine.callbacks.splice(0)) {
+					tell();
+				}
+			}
+		} finally {
+			this.isTelling = isTelling;
+		}
+	}
+
+	/** The hook and the log come last, because they may block (SPEC.md 13.34). Neither throws. */
+	private runReports(): void {
+		const { reports, machine } = this;
+		while (!this.isTelling && reports.length + machine.logs.length > 0) {
+			this.isTelling = true;
+			for (const emit of reports.splice(0)) {
+				emit();
+			}
+			for (const { level, message, text } of machine.logs.splice(0)) {
+				this.log.write(level, message, text);
+			}
+			this.isTelling = false;
+		}
 	}
 
 	private settleRare(): void {
 		const { machine } = this;
-		for (const { level, message } of machine.logs.splice(0)) {
-			this.log(level, message);
-		}
 		for (const conn of machine.resets.splice(0)) {
 			reset(this.links.get(conn));
 			this.links.delete(conn);
@@ -227,7 +260,7 @@ export class Driver {
 				(error) => {
 					timer.stop();
 					if (isLate) {
-						this.log("warn", messageOf(error));
+						this.releaseFailed(error);
 					} else {
 						reject(error);
 					}

@@ -37,6 +37,7 @@ export class Report {
 	private isLost = false;
 
 	constructor(
+		private readonly driver: { report(emit: () => void): void },
 		private readonly emit: Emit,
 		private readonly key: string,
 		private readonly token: bigint,
@@ -55,6 +56,6 @@ export class Report {
 	}
 
 	private send(event: StileEvent): void {
-		this.context.runInAsyncScope(this.emit, undefined, event);
+		this.driver.report(() => this.context.runInAsyncScope(this.emit, undefined, event));
 	}
 }

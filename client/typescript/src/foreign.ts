@@ -1,10 +1,16 @@
 /** Objects that the package doesn't own: the user's signals, and errors of another realm or another copy of the package. */
-import { types } from "node:util";
+import { inspect, types } from "node:util";
 
 /** Under Jest, the errors of Node's own modules are not instances of the test's `Error`. */
 export const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value);
 
-export const messageOf = (error: unknown): string => (isError(error) ? error.message : String(error));
+export function messageOf(error: unknown): string {
+	try {
+		return isError(error) ? error.message : String(error);
+	} catch {
+		return inspect(error); // such as an object without a prototype
+	}
+}
 
 /** Lets `instanceof` recognize these classes in a program that loads the package both as ESM and as CommonJS. */
 export function brand(classes: Record<string, { prototype: object }>): void {

@@ -51,7 +51,7 @@ export interface HeldHost {
 	readonly closed: boolean;
 	readonly troubles: number;
 	readonly shortened: ShortenedLeases;
-	log(level: Level, message: string): void;
+	log(level: Level, message: string, text?: string): void;
 	forget(token: string): void;
 	untie(grant: Grant, now: number): void;
 	wakeKey(key: string, now: number): void;
@@ -200,6 +200,10 @@ export class Grant {
 		}
 	}
 
+	private warn(what: string, detail: string): void {
+		this.machine.log("warn", `${this.name} ${what}: ${detail}`, `a lock ${what}`);
+	}
+
 	private notifyLost(): void {
 		if (this.onLost) {
 			this.machine.callbacks.push(this.onLost);
@@ -231,7 +235,7 @@ export class Grant {
 		if (this.held && this.renews && this.keeps.length === 0) {
 			if (this.handle && !this.handle.deref()) {
 				this.renews = false;
-				this.machine.log("warn", `${this.name} was never released, and nothing refers to it: its lease runs out`);
+				this.warn("was never released, and nothing refers to it", "its lease runs out");
 			} else {
 				this.keep(new Keep(this, 0, undefined), now);
 			}
@@ -254,7 +258,7 @@ export class Grant {
 	check(now: number): boolean {
 		if (this.held && this.holdEnds <= Math.min(now, this.expires)) {
 			const why = `it was held for longer than its maxHoldMs of ${this.maxHoldMs}`;
-			this.machine.log("warn", `${this.name} is no longer renewed: ${why}`);
+			this.warn("is no longer renewed", why);
 			this.loseUntilRelease(why);
 		}
 		if (now >= this.expires) {
@@ -381,7 +385,7 @@ export class Grant {
 			// No caller waits for a background renewal, so its error is logged.
 			this.renews &&= !(keep.error instanceof UnsupportedError);
 			this.pauseUntil = now + (keep.error instanceof ForbiddenError ? RECONNECT_EVERY : RESEND);
-			this.machine.log("warn", `${this.name} cannot be renewed: ${keep.error.message}`);
+			this.warn("cannot be renewed", keep.error.message);
 		}
 		this.keeps[0]?.step(now);
 		this.watch();
@@ -502,7 +506,8 @@ export class Delivery extends Call implements Owner {
 	/** The closing has waited in vain. The process may exit before the release has failed, so the log must hear of it now. */
 	warnAtClose(): void {
 		if (!this.done && this.notify) {
-			this.machine.log("warn", `${this.name}: not confirmed before the client closed: it is sent for up to 5 seconds`);
+			const what = "not confirmed before the client closed";
+			this.machine.log("warn", `${this.name}: ${what}: it is sent for up to 5 seconds`, `a release was ${what}`);
 		}
 	}
 

@@ -5,7 +5,7 @@ import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
 import { type Emit, Report } from "./events.js";
 import { FastRelease } from "./fast.js";
-import { isError, messageOf } from "./foreign.js";
+import { isError } from "./foreign.js";
 import { type Grant, Keep, type Notify } from "./held.js";
 import { checkResult } from "./lazy.js";
 import { withLength } from "./lengths.js";
@@ -82,7 +82,7 @@ export class Lock implements AsyncDisposable {
 		if (began !== undefined) {
 			emit({ kind: "wait", key, token, durationMs: monotonic() - began });
 		}
-		const report = new Report(emit, key, token, this.#grant.since);
+		const report = new Report(this.#driver, emit, key, token, this.#grant.since);
 		this.#loss.report = report;
 		if (this.#loss.reason) {
 			report.lost(this.#loss.reason);
@@ -240,8 +240,8 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#failedLate(error: StileError): void {
-		this.#driver.log("warn", error.message);
 		this.#loss.report?.lost(error);
+		this.#driver.releaseFailed(error);
 	}
 
 	/**
@@ -304,7 +304,7 @@ export class Lock implements AsyncDisposable {
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
 		await this.#driver.within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
-			this.#driver.log("warn", messageOf(error));
+			this.#driver.releaseFailed(error);
 		});
 	}
 }

@@ -35,7 +35,8 @@ export interface JobHost<L extends JobLock> {
 	readonly retryForMs: number;
 	wall(): number;
 	monotonic(): number;
-	warn(message: string): void;
+	/** `text` is the same for every job. */
+	warn(message: string, text: string): void;
 	sleep(ms: number): Promise<void>;
 	holder(): Promise<{ token: bigint; value: string | undefined; expiresInMs: number } | null>;
 	acquire(key: string, options: AcquireOptions): Promise<L>;
@@ -122,7 +123,10 @@ export class Job<L extends JobLock> {
 		const cause = `the clock of this machine or of ${by} is off by ${seconds} s`;
 		const otherCause = difference < 0 ? ", or the servers were away for so long" : "";
 		const what = `the record ends at ${until.toISOString()}, but its lease ends in ${Math.round(leaseMs / 1000)} s`;
-		this.host.warn(`once "${this.key}": ${what}: ${cause}${otherCause}. Check the clocks of both machines`);
+		this.host.warn(
+			`once "${this.key}": ${what}: ${cause}${otherCause}. Check the clocks of both machines`,
+			"once: check the clocks",
+		);
 	}
 
 	/** Takes a held key for a job that is done, or under way. */
@@ -172,7 +176,10 @@ export class Job<L extends JobLock> {
 			throw error;
 		}
 		if (isGivenUp) {
-			this.host.warn(`once "${this.key}": ${NOT_RECORDED}: the job gave up its own lock, so the next caller runs it again`);
+			this.host.warn(
+				`once "${this.key}": ${NOT_RECORDED}: the job gave up its own lock, so the next caller runs it again`,
+				NOT_RECORDED,
+			);
 		}
 		return { outcome: "ran" };
 	}

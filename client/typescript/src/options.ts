@@ -3,8 +3,8 @@ import { hostname } from "node:os";
 import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { inspect, types } from "node:util";
-import type { Log } from "./driver.js";
 import type { StileEvent } from "./events.js";
+import type { Log } from "./log.js";
 import type { Secret } from "./secret.js";
 import * as wire from "./wire.js";
 
