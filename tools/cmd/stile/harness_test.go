@@ -177,7 +177,13 @@ func begin(t *testing.T, env []string, args ...string) *process {
 // beginAs does so as another user, if one is given.
 func beginAs(t *testing.T, user *syscall.Credential, env []string, args ...string) *process {
 	t.Helper()
-	p := &process{cmd: exec.Command(stile, args...), done: make(chan struct{})}
+	return beginCommand(t, exec.Command(stile, args...), user, env)
+}
+
+// beginCommand starts a command that is stile, or becomes stile.
+func beginCommand(t *testing.T, cmd *exec.Cmd, user *syscall.Credential, env []string) *process {
+	t.Helper()
+	p := &process{cmd: cmd, done: make(chan struct{})}
 	p.cmd.Env = append(cleanEnv(), env...)
 	p.cmd.Stdout, p.cmd.Stderr = locked{p, &p.outBuf}, locked{p, &p.errBuf}
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: user} // no terminal

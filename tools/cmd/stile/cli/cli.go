@@ -26,6 +26,7 @@ import (
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
@@ -101,7 +102,8 @@ type Globals struct {
 type app struct {
 	Globals
 	Streams
-	line  []string // the command line
+	log   *logqueue.Queue // behind Err
+	line  []string        // the command line
 	ctx   context.Context
 	model *kong.Application
 	exit  func(int) // exits at once
@@ -206,13 +208,15 @@ func token(ctx *kong.DecodeContext, target reflect.Value) error {
 
 // Run runs the command line and returns the exit status.
 func Run(args []string, s Streams) int {
-	out := &output{to: s.Out}
-	s.Out = out
-	status, err := run(args, s)
-	if out.err != nil && !errors.Is(err, out.err) && !nobodyReads(out.err) {
-		fmt.Fprintf(s.Err, "stile: the output could not be written: %v\n", out.err)
+	out, stderr := wrapOutputs(s)
+	s.Out, s.Err = out, stderr
+	status, err := run(args, s, stderr.Queue)
+	failure := out.failure()
+	if failure != nil && !errors.Is(err, failure) && !nobodyReads(failure) {
+		fmt.Fprintf(s.Err, "stile: the output could not be written: %v\n", failure)
 		status = ExitFailure
 	}
+	stderr.Flush()
 	var e *exitError
 	interrupted := errors.As(err, &e) && e.interrupted
 	if interrupted || job.GotControlC() {
@@ -223,7 +227,7 @@ func Run(args []string, s Streams) int {
 }
 
 // run executes the command line. It has already printed the error that it returns.
-func run(args []string, s Streams) (status int, err error) {
+func run(args []string, s Streams, log *logqueue.Queue) (status int, err error) {
 	var c CLI
 	done := -1
 	parser, err := New(&c, kong.Writers(s.Out, s.Err), kong.Exit(func(code int) { done = code }))
@@ -238,7 +242,7 @@ func run(args []string, s Streams) (status int, err error) {
 	if err == nil && command.Command() != "man" && !strings.HasPrefix(command.Command(), "completion") {
 		err = cmp.Or(checkEnviron(parser.Model, os.Environ(), s.Err), checkBlank(command.Flags()))
 	}
-	if out, ok := s.Out.(*output); ok && out.err != nil {
+	if out, ok := s.Out.(*output); ok && out.failure() != nil {
 		return ExitFailure, nil // Run prints the error
 	}
 	if err != nil {
@@ -251,7 +255,7 @@ func run(args []string, s Streams) (status int, err error) {
 		fmt.Fprintf(s.Err, "See %s.\n", help)
 		return ExitFailure, err
 	}
-	a := &app{Globals: c.Globals, Streams: s, line: args, ctx: context.Background(), model: parser.Model, exit: os.Exit}
+	a := &app{Globals: c.Globals, Streams: s, log: log, line: args, ctx: context.Background(), model: parser.Model, exit: os.Exit}
 	a.warnOfDoubts(command)
 	err = command.Run(a)
 	if err == nil {
@@ -264,7 +268,7 @@ func run(args []string, s Streams) (status int, err error) {
 	return status, err
 }
 
-// warn prints a warning.
+// warn prints a warning. It never waits for standard error.
 func (a *app) warn(format string, args ...any) {
 	fmt.Fprintf(a.Err, "stile: %s\n", fmt.Sprintf(format, args...))
 }

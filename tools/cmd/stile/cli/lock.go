@@ -191,6 +191,7 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 	if maxHold > 0 {
 		endAt = time.Now().Add(maxHold)
 	}
+	a.log.Flush() // stile's lines come before those of the command, and the lock is renewed meanwhile
 	return job.Run(command, lock, job.Options{
 		EndAt: endAt, Release: release,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
 )
 
 // The guard is the watchdog process. Run sends lines to its standard input, with
@@ -171,10 +173,10 @@ func Guard() { GuardWith(nil) }
 func GuardWith(release ReleaseFunc) {
 	// The guard must survive signals to the whole job.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
-	os.Exit(guardJob(os.Stdin, os.Stderr, &guardRelease{release: release}))
+	os.Exit(guardJob(os.Stdin, logqueue.New(os.Stderr), &guardRelease{release: release}))
 }
 
-func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
+func guardJob(in io.Reader, stderr *logqueue.Queue, release *guardRelease) int {
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -213,6 +215,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 					wait = min(wait, pollEvery)
 				} else if dead && !job.running() { // one search can miss a process that forks and exits
 					release.after(job, stderr)
+					stderr.Flush()
 					return status()
 				} else if dead {
 					wait = 0
@@ -225,6 +228,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			var kind string
 			switch fmt.Sscan(line, &kind); {
 			case kind == "done" && !dead:
+				// Run waits for this status before it releases the lock, so stderr is not flushed. Run reports a loss itself.
 				return status()
 			case kind == "release":
 				fmt.Sscan(line, &kind, &release.run)
@@ -295,6 +299,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			}
 			if dead {
 				release.after(job, stderr)
+				stderr.Flush()
 				return status()
 			}
 			killAt = now + int64(time.Second) // repeat it for processes that were forked meanwhile

@@ -44,7 +44,8 @@ type Options struct {
 	// Signals are passed to the whole job. Run also subscribes the channel to
 	// job control signals, so it must be buffered.
 	Signals chan os.Signal
-	// Warn tells the user what happens to the command.
+	// Warn tells the user what happens to the command. It must not wait for its output, because
+	// Run signals the job from the same goroutine (SPEC.md 13.34).
 	Warn func(format string, args ...any)
 	// NotRenewed is called after a failed renewal has ended the command, to print the
 	// reason. It must return quickly.
