@@ -19,7 +19,7 @@ import { Timer } from "./timers.js";
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
-const PREPARE_WITHIN = 30_000; // for the lookup of a name, and for the secret
+const PREPARE_WITHIN = 30_000; // for the lookup of a name, for the secret and for the certificates
 const LONGEST_SLEEP = 3_600_000;
 
 /** The sockets of a connection. Without TLS they are the same. */
@@ -33,9 +33,11 @@ export class Driver {
 	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
 	readonly working = new Set<object>();
 	readonly hangingDials = new HangingDials(() => this.allowedForDials());
+	/** The options of TLS as `targetsOf` has last read them, which it does before each dial. */
+	tls: tls.ConnectionOptions | undefined;
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
-	/** The lookups, by name, and the reading of the secret that are under way. Dials share them. */
+	/** The lookups, by name, and the readings of the secret and the certificates that are under way. Dials share them. */
 	private readonly pending = new Map<string, Promise<unknown>>();
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
@@ -59,7 +61,7 @@ export class Driver {
 	constructor(
 		settings: Settings,
 		private readonly secret: Secret | undefined,
-		readonly tls: (() => tls.ConnectionOptions) | undefined,
+		private readonly readTls: (() => tls.ConnectionOptions | Promise<tls.ConnectionOptions>) | undefined,
 		logger: Log,
 		readonly fastRelease: boolean,
 	) {
@@ -328,17 +330,22 @@ export class Driver {
 		);
 	}
 
-	/** Looks up the name and reads the secret. */
+	/** Looks up the name, and reads the secret and the certificates. */
 	targetsOf({ host }: Address, listed: boolean): Promise<Target[]> {
 		// Never send the secret in clear text to an address from a redirect.
-		const secret = listed || this.tls ? this.secret : undefined;
+		const secret = listed || this.readTls ? this.secret : undefined;
 		const ips = net.isIP(host) ? [host] : this.share(`the lookup of ${host}`, () => lookUp(host));
 		const bytes = !secret
 			? ""
 			: typeof secret === "string"
 				? checkSecret(secret)
 				: this.share("reading the secret", () => readSecret(secret));
-		return Promise.all([ips, bytes]).then(([ips, secret]) => ips.map((ip) => ({ ip, secret })));
+		const { readTls } = this;
+		const options = readTls && this.share("reading the certificates", async () => await readTls());
+		return Promise.all([ips, bytes, options]).then(([ips, secret, options]) => {
+			this.tls = options;
+			return ips.map((ip) => ({ ip, secret }));
+		});
 	}
 
 	/** Starts a task, unless one with this name is under way. */
@@ -400,7 +407,7 @@ export class Driver {
 		this.dialling.set(endpoint, link);
 		await once(plain.on("error", fail), "connect");
 		if (this.tls) {
-			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls(), socket: plain, host }).unref();
+			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host }).unref();
 			await once(link.socket.on("error", fail), "secureConnect");
 		}
 		if (this.dialling.get(endpoint) === link) {

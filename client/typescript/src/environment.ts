@@ -1,6 +1,7 @@
 /** The settings of a client from the variables that the command `stile` reads. Errors never quote a secret. */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { pathToFileURL } from "node:url";
 import { parseAddresses } from "./address.js";
@@ -15,7 +16,7 @@ export interface Environment {
 	readonly addresses: string;
 	readonly options: ConnectOptions;
 	/** Reads the certificates. It runs for each connection, so that they can be renewed. */
-	readonly readTls: (() => ConnectionOptions) | undefined;
+	readonly readTls: (() => Promise<ConnectionOptions>) | undefined;
 }
 
 const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
@@ -52,9 +53,11 @@ function read<T>(env: Variables, name: string, parse: (text: string) => T): T | 
 	try {
 		return text === undefined ? undefined : parse(text);
 	} catch (cause) {
-		throw new TypeError(`${name}: ${messageOf(cause)}`, { cause });
+		throw invalid(name, cause);
 	}
 }
+
+const invalid = (name: string, cause: unknown): TypeError => new TypeError(`${name}: ${messageOf(cause)}`, { cause });
 
 /** Returns the milliseconds of a duration in Go's syntax. */
 export function parseDuration(text: string): number {
@@ -75,22 +78,36 @@ function parseBoolean(text: string): boolean {
 	return /^[t1y]/i.test(text);
 }
 
-function tlsOf(env: Variables): (() => ConnectionOptions) | undefined {
-	const readTls = (): ConnectionOptions => {
-		const ca = read(env, "STILE_TLS_CA", readCertificates);
-		const cert = read(env, "STILE_TLS_CERT", readCertificates);
-		if (!cert !== (env.STILE_TLS_KEY === undefined)) {
-			throw new TypeError("STILE_TLS_CERT and STILE_TLS_KEY belong together: set both, or neither");
-		}
-		const key = read(env, "STILE_TLS_KEY", (path) => readKey(path, cert));
-		return { ca, cert, key };
-	};
-	const { ca, cert } = readTls();
-	return read(env, "STILE_TLS", parseBoolean) || ca || cert ? readTls : undefined;
+function tlsOf(env: Variables): Environment["readTls"] {
+	const { ca, cert } = parseTls(env, (path) => readFileSync(path, "utf8"));
+	return read(env, "STILE_TLS", parseBoolean) || ca || cert ? () => readTls(env) : undefined;
 }
 
-function readCertificates(path: string): string {
-	const pem = readFileSync(path, "utf8");
+/** A file that hangs must not block the event loop, which renews the locks (SPEC.md 13.34). */
+async function readTls(env: Variables): Promise<ConnectionOptions> {
+	const contents = new Map<string, string>();
+	for (const name of ["STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"]) {
+		const path = env[name];
+		if (path !== undefined) {
+			const pem = await readFile(path, "utf8").catch((cause) => Promise.reject(invalid(name, cause)));
+			contents.set(path, pem);
+		}
+	}
+	return parseTls(env, (path) => contents.get(path) ?? "");
+}
+
+function parseTls(env: Variables, contentOf: (path: string) => string): ConnectionOptions {
+	const certificates = (path: string) => checkCertificates(path, contentOf(path));
+	const ca = read(env, "STILE_TLS_CA", certificates);
+	const cert = read(env, "STILE_TLS_CERT", certificates);
+	if (!cert !== (env.STILE_TLS_KEY === undefined)) {
+		throw new TypeError("STILE_TLS_CERT and STILE_TLS_KEY belong together: set both, or neither");
+	}
+	const key = read(env, "STILE_TLS_KEY", (path) => checkKey(path, contentOf(path), cert));
+	return { ca, cert, key };
+}
+
+function checkCertificates(path: string, pem: string): string {
 	try {
 		new X509Certificate(pem); // Node would ignore a `ca` that has none
 	} catch {
@@ -99,8 +116,7 @@ function readCertificates(path: string): string {
 	return pem;
 }
 
-function readKey(path: string, cert: string | undefined): string {
-	const key = readFileSync(path, "utf8");
+function checkKey(path: string, key: string, cert: string | undefined): string {
 	try {
 		createSecureContext({ cert, key });
 	} catch (error) {

@@ -27,7 +27,7 @@ export function whyNoLifelines(versions: NodeJS.Dict<string> = process.versions)
 
 /** What the socket needs of the driver. */
 export interface SocketHost {
-	readonly tls: (() => tls.ConnectionOptions) | undefined;
+	readonly tls: tls.ConnectionOptions | undefined;
 	readonly hangingDials: HangingDials;
 	targetsOf(address: Address, listed: boolean): Promise<Target[]>;
 	act(what: (machine: unknown, now: number) => void): void;
@@ -120,7 +120,7 @@ export class LifelineSocket implements Link {
 				return;
 			}
 			try {
-				this.secure = startTls(plain, this.line.address.host, this.host.tls());
+				this.secure = startTls(plain, this.line.address.host, this.host.tls);
 				this.secure.on("error", fail).on("end", closed).on("close", closed).once("secureConnect", ready);
 			} catch (error) {
 				fail(error);

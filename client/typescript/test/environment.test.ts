@@ -1,15 +1,18 @@
 /** Settings from the environment, and addresses without a port. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { Address, parseAddresses } from "../src/address.js";
 import { parseDuration, readEnvironment } from "../src/environment.js";
 import { type ConnectOptions, connectFromEnv } from "../src/index.js";
 import { meantVariable } from "../src/misspelt.js";
-import { startRealServer } from "../src/testing.js";
+import { startRealServer, startTestServer } from "../src/testing.js";
 import { vectors } from "./vectors.js";
 import { dice } from "./world.js";
 
@@ -105,6 +108,24 @@ test("the variables lead to a real node that asks for a secret and a certificate
 	await using late = connectFromEnv(patient);
 	file("ca.pem", "gone");
 	await assert.rejects(late.acquire("door"), /STILE_TLS_CA: .*no certificate/);
+});
+
+test("a certificate file that hangs does not block the event loop", async (t) => {
+	const { env } = process;
+	t.after(() => Object.assign(process, { env }));
+	await using server = await startTestServer();
+	const ca = file("hanging.pem", pair);
+	process.env = { STILE_ADDRS: server.address, STILE_TLS_CA: ca };
+	await using locks = connectFromEnv({ log: () => {}, retryForMs: 0 });
+	rmSync(ca);
+	execFileSync("mkfifo", [ca], { env });
+	const refused = assert.rejects(locks.acquire("door"), /STILE_TLS_CA: .*no certificate/);
+	await setImmediate(); // the client waits for the file from here on
+	const writer = await open(ca, "w");
+	rmSync(ca);
+	file("hanging.pem", "");
+	await writer.close();
+	await refused;
 });
 
 test("misspelt variables are recognized as the vectors say", () => {
