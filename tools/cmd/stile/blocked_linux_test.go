@@ -143,3 +143,68 @@ func TestTerminalDoesNotHoldUpMaxHold(t *testing.T) {
 		})
 	}
 }
+
+func TestBlockedStdoutOfAGrant(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	blocked := ">" + fullPipe(t)
+	token := strings.TrimSpace(run(t, n.env(), "acquire", "kept", "--lease", "1h").stdout)
+	late := []*process{
+		beginRedirected(t, blocked, n.env(), "acquire", "short", "--lease", "3s"),
+		beginRedirected(t, blocked, n.env(), "keep", "kept", "--token", token, "--lease", "3s", "--json"),
+	}
+	p := beginRedirected(t, blocked, n.env(), "acquire", "k", "--lease", "1h")
+	within(t, 30*time.Second, "the key is held", func() bool { return run(t, n.env(), "holder", "k").status == 0 })
+	signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
+	p.end(t, 30*time.Second).result().want(t, 128+int(syscall.SIGTERM))
+	run(t, n.env(), "acquire", "k", "--wait", "30s").want(t, 0)
+	for _, p := range late {
+		p.end(t, 30*time.Second).result().want(t, 125, "blocked until the lease had ended")
+	}
+}
+
+// makeHang replaces a file by a pipe without a writer, which can't be opened.
+func makeHang(t *testing.T, file string) {
+	t.Helper()
+	noError(t, syscall.Mkfifo(file+".new", 0o600))
+	noError(t, os.Rename(file+".new", file))
+}
+
+func TestSecretFileThatHangsLater(t *testing.T) {
+	t.Parallel()
+	nodes, holders := secretFile(t, "sesame"), secretFile(t, "sesame")
+	n := startNode(t, "--secret-file", nodes)
+	env := append(n.env(), "STILE_SECRET_FILE="+nodes)
+	addr, cut := relayTo(t, n.addr)
+	script, pidFile := jobScript(t, "")
+	p := begin(t, env, "lock", "k", "--addrs", addr, "--secret-file", holders, "--lease", "1h", "--", "sh", script)
+	job := awaitJob(t, pidFile)
+	makeHang(t, holders)
+	cut()
+	within(t, 30*time.Second, "the lease is renewed", func() bool {
+		signalTo(t, p.cmd.Process.Pid, syscall.SIGCONT) // makes stile renew at once
+		return n.renewals(t) > 0
+	})
+	within(t, 30*time.Second, "stile warns", func() bool { return strings.Contains(p.stderr(), "previous credentials stay in force") })
+	noError(t, p.cmd.Process.Kill())
+	wantPassedOn(t, env, job, "k")
+}
+
+func TestSignalEndsTheWaitForASecretFile(t *testing.T) {
+	const terminated = 128 + int(syscall.SIGTERM)
+	n := startNode(t)
+	for command, status := range map[string]int{"acquire k": terminated, "lock k true": terminated, "once k --every 1h true": terminated, "lead k true": 0} {
+		file := filepath.Join(t.TempDir(), "secret")
+		makeHang(t, file)
+		p := begin(t, append(n.env(), "STILE_SECRET_FILE="+file), strings.Fields(command)...)
+		within(t, 30*time.Second, "stile opens the file", func() bool {
+			writer, err := os.OpenFile(file, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails without a reader
+			if err == nil {
+				t.Cleanup(func() { _ = writer.Close() })
+			}
+			return err == nil
+		})
+		signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
+		p.end(t, 30*time.Second).result().want(t, status)
+	}
+}

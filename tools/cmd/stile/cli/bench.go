@@ -39,8 +39,8 @@ func (k *benchCommand) Run(a *app) error {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(a.ctx, syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
 	res, err := driver.Run(ctx, k.Plan)
+	stop() // the output may block, and then a signal must end stile
 	if res == nil {
 		return err
 	}

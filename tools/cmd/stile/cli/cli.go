@@ -110,6 +110,7 @@ type app struct {
 
 	warnedOf sync.Map // names of files
 	used     usedCredentials
+	hasPipe  bool // one of the credentials' files can be read only once
 }
 
 // exitError ends with a status. Its error may be nil.
@@ -421,11 +422,25 @@ func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Clien
 	if a.Verbose {
 		opts = append(opts, client.Logger(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	}
-	credentials, err := a.credentials()
+	credentials, err := a.credentials(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return client.Dial(ctx, a.Addrs, append(opts, credentials)...)
+}
+
+// connectUnlessSignal is connect for a command that catches signals. A signal cancels it.
+func (a *app) connectUnlessSignal(signals <-chan os.Signal) (*client.Client, error) {
+	ctx, stopWatching := untilSignal(a.ctx, signals)
+	c, err := a.connect(ctx)
+	got := stopWatching()
+	if got == nil {
+		return c, err
+	}
+	if err == nil {
+		_ = c.Close() // always nil
+	}
+	return nil, interrupted(got)
 }
 
 // warnings has the client log its warnings, for a command that waits for servers without end.

@@ -116,18 +116,7 @@ const tryPause = 50 * time.Millisecond
 
 // acquire acquires the keys. A signal cancels it.
 func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Duration, signals <-chan os.Signal, opts ...client.AcquireOption) (*client.Locks, error) {
-	ctx, cancel := context.WithCancel(a.ctx)
-	defer cancel()
-	var got os.Signal
-	granted, watched := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(watched)
-		select {
-		case got = <-signals:
-			cancel()
-		case <-granted:
-		}
-	}()
+	ctx, stopWatching := untilSignal(a.ctx, signals)
 	hint := time.AfterFunc(hintAfter, func() {
 		if onTerminal(a.Err) {
 			a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", strings.Join(keys, " "))
@@ -148,13 +137,12 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 	}
 	stopSaying()
 	hint.Stop()
-	close(granted)
-	<-watched
+	got := stopWatching()
 	if got != nil {
 		if err == nil {
 			releaseWithinLease(a.ctx, lock)
 		}
-		return nil, &exitError{status: job.Status(got), interrupted: got == os.Interrupt}
+		return nil, interrupted(got)
 	}
 	var e *client.Error
 	if errors.Is(err, client.ErrBusy) && errors.As(err, &e) {
@@ -239,7 +227,7 @@ func (k *acquireCommand) Run(a *app) error {
 	defer signal.Stop(signals)
 	// A closed standard output must come back as an error.
 	signal.Ignore(syscall.SIGPIPE)
-	c, err := a.connect(a.ctx)
+	c, err := a.connectUnlessSignal(signals)
 	if err != nil {
 		return err
 	}
@@ -249,10 +237,17 @@ func (k *acquireCommand) Run(a *app) error {
 		return err
 	}
 	g := grantOf(lock.Lock(k.Key))
-	if k.JSON {
-		err = a.json(g)
-	} else {
-		_, err = fmt.Fprintln(a.Out, g.Token)
+	write := func() error {
+		if k.JSON {
+			return a.json(g)
+		}
+		_, err := fmt.Fprintln(a.Out, g.Token)
+		return err
+	}
+	got, err := printGrant(write, lock.Expires(), signals)
+	if got != nil {
+		_ = a.release(lock, signals) // otherwise the lock ends with its lease
+		return interrupted(got)
 	}
 	if err != nil {
 		releaseWithinLease(a.ctx, lock)
@@ -294,9 +289,9 @@ func (k *keepCommand) Run(a *app) error {
 	}
 	a.warnIfCut(lock, k.Lease)
 	if k.JSON {
-		return a.json(grantOf(lock))
+		_, err = printGrant(func() error { return a.json(grantOf(lock)) }, lock.Expires(), nil)
 	}
-	return nil
+	return err
 }
 
 type releaseCommand struct {

@@ -37,8 +37,14 @@ func (k *leadCommand) Run(a *app) error {
 	signals := newRelay(a.ctx)
 	// It waits for servers, too, and somebody has to see why nobody leads.
 	c, err := a.connect(signals.ctx, a.warnings())
-	if err != nil {
+	switch s := signals.got(); {
+	case err == nil:
+	case s == nil:
 		return err
+	case s == syscall.SIGTERM:
+		return nil
+	default:
+		return interrupted(s)
 	}
 	defer c.Close()
 

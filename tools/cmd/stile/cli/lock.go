@@ -192,7 +192,7 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 		endAt = time.Now().Add(maxHold)
 	}
 	a.log.Flush() // stile's lines come before those of the command, and the lock is renewed meanwhile
-	return job.Run(command, lock, job.Options{
+	return job.Run(command, allLocks[*client.Lock]{lock, locks}, job.Options{
 		EndAt: endAt, Release: release,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,
 		NotRenewed: func() {
@@ -234,7 +234,7 @@ func (k *lockCommand) Run(a *app) error {
 	}
 	// From here on a signal ends the wait, or goes to the command.
 	signals := catchSignals()
-	c, err := a.connect(a.ctx)
+	c, err := a.connectUnlessSignal(signals)
 	if err != nil {
 		return err
 	}

@@ -69,6 +69,9 @@ func (k *onceCommand) Run(a *app) error {
 	}
 	signals := newRelay(a.ctx)
 	c, err := a.connect(signals.ctx, client.Logger(slog.New(onceWarnings{a})))
+	if err != nil && signals.got() != nil {
+		return interrupted(signals.got())
+	}
 	if err != nil {
 		return err
 	}

@@ -7,48 +7,42 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"sync"
 
 	"github.com/stile-lock/stile/client"
 )
 
 // credentials reloads the secret and the certificates for each connection, because
-// a job may outlive them. If a file is invalid, the previous values stay in force.
-func (a *app) credentials() (client.Option, error) {
-	files := []string{a.SecretFile, a.TLSCA, a.TLSCert, a.TLSKey}
-	once := slices.ContainsFunc(files, isPipe)
-	secret, cfg, err := a.readCredentials()
-	if err != nil {
-		return nil, err
+// a job may outlive them. The first read takes as long as it needs, unless ctx ends.
+func (a *app) credentials(ctx context.Context) (client.Option, error) {
+	read := inBackground(func() loaded {
+		a.hasPipe = slices.ContainsFunc([]string{a.SecretFile, a.TLSCA, a.TLSCert, a.TLSKey}, isPipe)
+		return a.readCredentials()
+	})
+	var first loaded
+	select {
+	case first = <-read:
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	var mu sync.Mutex
-	var said string
-	return client.Credentials(func(context.Context) (string, *tls.Config, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if once {
-			return secret, cfg, nil
-		}
-		newSecret, newConfig, err := a.readCredentials()
-		if err == nil {
-			secret, cfg, said = newSecret, newConfig, ""
-		} else if err.Error() != said {
-			said = err.Error()
-			a.warn("warning: %s: the previous credentials stay in force", said)
-		}
-		return secret, cfg, nil
-	}), nil
+	if first.err != nil {
+		return nil, first.err
+	}
+	r := &reloader{read: a.readCredentials, warn: a.warn, inForce: first}
+	if a.hasPipe {
+		r.read = func() loaded { return first }
+	}
+	return client.Credentials(r.credentials), nil
 }
 
-func (a *app) readCredentials() (secret string, cfg *tls.Config, err error) {
-	secret, err = a.secret("--secret-file", a.SecretFile)
-	if err == nil {
-		cfg, err = a.tls()
+func (a *app) readCredentials() (l loaded) {
+	l.secret, l.err = a.secret("--secret-file", a.SecretFile)
+	if l.err == nil {
+		l.tls, l.err = a.tls()
 	}
-	if err == nil {
-		a.used.remember(secret, cfg)
+	if l.err == nil {
+		a.used.remember(l.secret, l.tls)
 	}
-	return secret, cfg, err
+	return l
 }
 
 // isPipe reports whether a file can be read only once, as that of <(…).

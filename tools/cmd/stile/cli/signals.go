@@ -90,6 +90,24 @@ func (r *relay) stoppedBy() os.Signal {
 	return r.stop
 }
 
+// untilSignal returns a context that a signal ends. stop ends it too, and returns that signal or nil.
+func untilSignal(parent context.Context, signals <-chan os.Signal) (_ context.Context, stop func() os.Signal) {
+	ctx, cancel := context.WithCancel(parent)
+	got := inBackground(func() os.Signal {
+		defer cancel()
+		select {
+		case s := <-signals:
+			return s
+		case <-ctx.Done():
+			return nil
+		}
+	})
+	return ctx, func() os.Signal {
+		cancel()
+		return <-got
+	}
+}
+
 // interrupted returns the error for a signal that ended a wait.
 func interrupted(s os.Signal) error {
 	return &exitError{status: job.Status(s), interrupted: s == os.Interrupt}

@@ -94,6 +94,9 @@ func (a *app) releaseOrder(locks []*client.Lock) (_ []byte, err error) {
 
 // credentialFiles returns the security flags for a process with another directory and other descriptors, or nil.
 func (a *app) credentialFiles() *Globals {
+	if a.hasPipe {
+		return nil
+	}
 	g := &Globals{SecretFile: a.SecretFile, TLS: a.TLS, TLSCA: a.TLSCA, TLSCert: a.TLSCert, TLSKey: a.TLSKey}
 	for _, file := range []*string{&g.SecretFile, &g.TLSCA, &g.TLSCert, &g.TLSKey} {
 		if *file == "" {
@@ -101,7 +104,7 @@ func (a *app) credentialFiles() *Globals {
 		}
 		path, err := filepath.Abs(*file)
 		isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/")
-		if err != nil || isDescriptor || isPipe(path) {
+		if err != nil || isDescriptor {
 			return nil
 		}
 		*file = path
@@ -109,31 +112,34 @@ func (a *app) credentialFiles() *Globals {
 	return g
 }
 
-func (o *releaseOrder) credentials(context.Context) (string, *tls.Config, error) {
+func (o *releaseOrder) credentials() client.Option {
+	atStart := o.credentialsAtStart()
+	r := &reloader{read: func() loaded { return atStart }, warn: func(string, ...any) {}, inForce: atStart}
 	if o.Files != nil {
 		a := &app{Globals: *o.Files, Streams: Streams{Err: io.Discard}} // stile has warned of these files before
-		secret, cfg, err := a.readCredentials()
-		if err == nil {
-			return secret, cfg, nil
-		}
+		r.read = a.readCredentials
 	}
+	return client.Credentials(r.credentials)
+}
+
+func (o *releaseOrder) credentialsAtStart() loaded {
 	if !o.TLS {
-		return o.Secret, nil, nil
+		return loaded{secret: o.Secret}
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
 	for _, der := range o.CAs {
 		ca, err := x509.ParseCertificate(der)
 		if err != nil {
-			return "", nil, err
+			return loaded{err: err}
 		}
 		cfg.RootCAs.AddCert(ca)
 	}
 	if o.Key == nil {
-		return o.Secret, cfg, nil
+		return loaded{secret: o.Secret, tls: cfg}
 	}
 	key, err := x509.ParsePKCS8PrivateKey(o.Key)
 	cfg.Certificates = []tls.Certificate{{Certificate: o.Chain, PrivateKey: key}}
-	return o.Secret, cfg, err
+	return loaded{secret: o.Secret, tls: cfg, err: err}
 }
 
 // releaseForKilled is the watchdog's [job.ReleaseFunc]. It tries for as long as --retry-for says.
@@ -143,7 +149,7 @@ func releaseForKilled(ctx context.Context, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("stile was killed before it had named the lock: %w", err)
 	}
-	c, err := client.Dial(ctx, o.Addrs, client.Name(o.Name), client.Credentials(o.credentials), client.Logger(slog.New(slog.DiscardHandler)))
+	c, err := client.Dial(ctx, o.Addrs, client.Name(o.Name), o.credentials(), client.Logger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}
