@@ -78,6 +78,8 @@ final class Keep extends FollowUp {
       send(connection, now);
     } else if (noServerRenews()) {
       grant.keepFailed(this, unsupported(), now);
+    } else if (queuedAt() != null) {
+      timer.stop(); // The connection resumes its backlog when it has room, or fails.
     }
   }
 

@@ -214,6 +214,8 @@ final class Release extends FollowUp {
       if (blockEnd != null) {
         connection.awaitWrite(this);
       }
+    } else if (queuedAt() != null && !isDone()) {
+      timer.set(deadline); // The connection resumes its backlog when it has room, or fails.
     }
   }
 

@@ -169,6 +169,23 @@ class OrderAndRoomTest {
   }
 
   @Test
+  void renewalsWaitForAFullConnectionWithoutPolling() {
+    world = new World(1);
+    world.latencyMillis = 0;
+    var grants = new ArrayList<Grant>();
+    for (int i = 0; i < 2500; i++) {
+      world.start(new Terms("k" + i, 0, 30_000, 1, true, false)).result.thenAccept(grants::add);
+      world.run(0);
+    }
+    world.run(9900);
+    world.latencyMillis = 450;
+    world.run(400);
+    assertThat(world.machine.timers.next()).isGreaterThan(world.now + FollowUp.RESEND_EVERY);
+    world.run(30_000);
+    assertThat(grants).hasSize(2500).noneMatch(grant -> grant.isLost(world.now));
+  }
+
+  @Test
   void oneCallBeyondTheLimitFailsAtOnce() {
     connect(1);
     world.servers.forEach(World.Server::crash);
