@@ -3,7 +3,6 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Driver;
-import java.lang.System.Logger.Level;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -139,7 +138,7 @@ final class AsyncBlock<T extends @Nullable Object> {
     Throwable failure = error != null ? error : closeError;
     boolean told = failure == null ? result.complete(value) : result.completeExceptionally(failure);
     if (!told && closeError != null) {
-      driver.logger().log(Level.WARNING, closeError.getMessage());
+      driver.log().releaseFailed(closeError);
     }
   }
 

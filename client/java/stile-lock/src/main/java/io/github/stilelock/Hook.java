@@ -3,7 +3,7 @@ package io.github.stilelock;
 import io.github.stilelock.StileEvent.Kind;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Grant;
-import java.lang.System.Logger.Level;
+import io.github.stilelock.internal.Log;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -16,8 +16,17 @@ import org.jspecify.annotations.Nullable;
 
 /** Gives the events of one client to the user's function. A client without one has no hook. */
 final class Hook {
+  private static final String FAILED = "the onEvent hook failed";
+
+  private static final class EventThread extends Thread {
+    EventThread(Runnable task) {
+      super(null, task, "stile-events", 0, /* inheritThreadLocals= */ false);
+      setDaemon(true);
+    }
+  }
+
   private final Consumer<StileEvent> listener;
-  private final System.Logger logger;
+  private final Log log;
 
   /** Has one thread, which keeps events in order and off the I/O thread. */
   private final ExecutorService background =
@@ -27,19 +36,24 @@ final class Hook {
           Driver.IDLE_THREAD_SECONDS,
           TimeUnit.SECONDS,
           new LinkedBlockingQueue<>(),
-          task -> Driver.daemon("stile-events", task),
-          (task, closedPool) -> Driver.daemon("stile-events", task).start());
+          EventThread::new,
+          (task, closedPool) -> new EventThread(task).start());
 
-  Hook(Consumer<StileEvent> listener, System.Logger logger) {
+  Hook(Consumer<StileEvent> listener, Log log) {
     this.listener = listener;
-    this.logger = logger;
+    this.log = log;
   }
 
+  /** The thread for events must not wait for the log, since the events of other locks follow. */
   private void emit(StileEvent event) {
     try {
       listener.accept(event);
     } catch (Exception | Error e) {
-      logger.log(Level.WARNING, "the onEvent hook failed at " + event, e);
+      if (Thread.currentThread() instanceof EventThread) {
+        log.warnLater(FAILED, FAILED + " at " + event, e);
+      } else {
+        log.warn(FAILED, FAILED + " at " + event, e);
+      }
     }
   }
 

@@ -3,7 +3,6 @@ package io.github.stilelock;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Once;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
@@ -42,7 +41,7 @@ record OnceJob<E extends Exception>(Driver driver, Once once, LockedRunnable<E> 
   private void record(StileLock lock) {
     CompletableFuture<@Nullable Void> confirmation = lock.finish(once);
     if (confirmation == null) {
-      driver.logger().log(Level.WARNING, NOT_RECORDED + ": the job itself gave up the " + lock);
+      driver.log().warn(NOT_RECORDED, NOT_RECORDED + ": the job itself gave up the " + lock, null);
       return;
     }
     Duration patience = Collections.max(List.of(MIN_PATIENCE, driver.retryFor()));

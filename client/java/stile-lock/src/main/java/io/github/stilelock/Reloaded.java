@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.Log;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
@@ -12,7 +13,7 @@ import java.util.stream.Stream;
  * Credentials that are read now, and again for each connection, since a program may outlive them.
  * While a file is invalid, as in the middle of its renewal, the previous value stays in force.
  */
-final class Reloaded<T> implements Function<System.Logger, T> {
+final class Reloaded<T> implements Function<Log, T> {
   private final Supplier<T> reader;
 
   /** False for a pipe, which can be read only once. */
@@ -28,7 +29,7 @@ final class Reloaded<T> implements Function<System.Logger, T> {
   }
 
   @Override
-  public T apply(System.Logger logger) {
+  public T apply(Log log) {
     try {
       if (reloads) {
         value = reader.get();
@@ -38,7 +39,7 @@ final class Reloaded<T> implements Function<System.Logger, T> {
       String warning = e.getMessage() + "; the previous credentials stay in force";
       if (!warning.equals(lastWarning)) {
         lastWarning = warning;
-        logger.log(Level.WARNING, warning);
+        log.add(Level.WARNING, warning, null); // A connection must not wait for the log.
       }
     }
     return value;

@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.Settings;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -11,6 +12,6 @@ record Setup(
     Settings settings,
     @Nullable Supplier<String> secret,
     @Nullable Supplier<SSLContext> tls,
-    System.Logger logger,
+    Log log,
     @Nullable Consumer<StileEvent> onEvent,
     boolean fastRelease) {}

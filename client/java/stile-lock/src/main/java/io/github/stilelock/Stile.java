@@ -15,7 +15,6 @@ import io.github.stilelock.internal.RealTime;
 import io.github.stilelock.internal.Seeker;
 import io.github.stilelock.internal.Terms;
 import io.github.stilelock.internal.Wire;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -65,12 +64,12 @@ public final class Stile implements AutoCloseable {
 
   Stile(Setup setup) {
     this.setup = setup;
-    this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), setup.logger());
+    this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), setup.log());
     this.driver =
         Driver.start(
             setup.settings(),
             new Dialer(setup.secret(), setup.tls()),
-            setup.logger(),
+            setup.log(),
             hook == null ? null : hook::reconnected);
   }
 
@@ -522,12 +521,12 @@ public final class Stile implements AutoCloseable {
           throw e;
         }
         if (!warnedOfValues) {
-          driver.logger().log(Level.WARNING, "cannot lead, and keeps trying: " + e.getMessage());
+          driver.log().warn("cannot lead, and keeps trying", e);
         }
         warnedOfValues = true;
         pause = backoff.millisAfterFailedAcquire();
       } catch (StileException e) {
-        driver.logger().log(Level.WARNING, "cannot lead: " + e.getMessage());
+        driver.log().warn("cannot lead", e);
         pause = backoff.millisAfterFailedAcquire();
       }
     }
@@ -547,7 +546,7 @@ public final class Stile implements AutoCloseable {
         throw wrapped;
       }
       if (!isClosed()) {
-        driver.logger().log(Level.WARNING, "leadership ended: " + lock, e);
+        driver.log().warn("leadership ended", "leadership ended: " + lock, e);
       }
     }
     return since(start);
@@ -612,7 +611,7 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
     Once once =
-        driver.once(options.blockTerms(key), every.period, new RealTime(closed, driver.logger()));
+        driver.once(options.blockTerms(key), every.period, new RealTime(closed, driver.log()));
     long start = startOfWait();
     OnceResult notHere;
     try {
@@ -635,7 +634,7 @@ public final class Stile implements AutoCloseable {
   }
 
   void pause(Duration duration) throws InterruptedException {
-    new RealTime(closed, driver.logger()).sleep(duration);
+    new RealTime(closed, driver.log()).sleep(duration);
   }
 
   /**
@@ -657,7 +656,7 @@ public final class Stile implements AutoCloseable {
   /** Returns a watch that tells the holder of a key, and then each change. */
   public Watch watch(String key) {
     Wire.key(key);
-    return new Watch(this, driver.logger(), key);
+    return new Watch(this, driver.log(), key);
   }
 
   /**
@@ -826,5 +825,6 @@ public final class Stile implements AutoCloseable {
     if (hook != null) {
       hook.close();
     }
+    driver.log().flush();
   }
 }

@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Address;
+import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.Settings;
 import io.github.stilelock.internal.Wire;
 import java.io.IOException;
@@ -25,6 +26,9 @@ import org.jspecify.annotations.Nullable;
 
 /** The settings of a client. {@link Stile#builder} creates it. It is not thread-safe. */
 public final class StileBuilder {
+  /** Null until a client of this process has the default name. */
+  private static volatile @Nullable String usedDefaultName;
+
   private final List<Address> addresses = new ArrayList<>();
   private @Nullable String name;
   private Duration connectTimeout = Duration.ofSeconds(1);
@@ -33,10 +37,10 @@ public final class StileBuilder {
   private long maxHoldMillis = Wire.NO_LIMIT;
   private long freeAfterExitMillis = Settings.OFF;
   private @Nullable Duration retryFor;
-  private @Nullable Function<System.Logger, String> secret;
+  private @Nullable Function<Log, String> secret;
   private @Nullable Supplier<SSLContext> tls;
-  private @Nullable Function<System.Logger, TrustManager[]> trust;
-  private @Nullable Function<System.Logger, KeyManager[]> identity;
+  private @Nullable Function<Log, TrustManager[]> trust;
+  private @Nullable Function<Log, KeyManager[]> identity;
   private @Nullable Consumer<StileEvent> onEvent;
   private System.@Nullable Logger logger;
   private List<String> warnings = List.of();
@@ -242,7 +246,8 @@ public final class StileBuilder {
   }
 
   /**
-   * Sets the logger for background events. The default is the logger {@code io.github.stilelock}.
+   * Sets the logger for background events. The default is the logger {@code io.github.stilelock}. A
+   * logger that blocks or throws delays neither a renewal nor the notice of a loss.
    */
   public StileBuilder logger(System.Logger logger) {
     this.logger = requireNonNull(logger, "logger");
@@ -272,15 +277,15 @@ public final class StileBuilder {
     var settings =
         new Settings(
             List.copyOf(addresses),
-            name != null ? name : DefaultName.VALUE,
+            name != null ? name : defaultName(),
             onlyListed,
             retryFor,
             connectTimeout,
             maxHoldMillis,
             freeAfterExitMillis,
             StileBuilder::isDefaultName);
-    System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
-    warnings.forEach(warning -> log.log(System.Logger.Level.WARNING, warning));
+    var log = new Log(logger != null ? logger : System.getLogger(Stile.class.getPackageName()));
+    warnings.forEach(log::warn);
     var secrets = secret; // The builder may change afterwards.
     return new Stile(
         new Setup(
@@ -292,12 +297,17 @@ public final class StileBuilder {
             fastRelease));
   }
 
-  /** The process ID comes first, because finding the host's name may wait for a name server. */
-  private static boolean isDefaultName(String name) {
-    return name.endsWith(":" + ProcessHandle.current().pid()) && name.equals(DefaultName.VALUE);
+  private static String defaultName() {
+    usedDefaultName = DefaultName.VALUE;
+    return DefaultName.VALUE;
   }
 
-  private @Nullable Supplier<SSLContext> contexts(System.Logger log) {
+  /** Runs on the I/O thread, which must not wait for a name server to find the host's name. */
+  private static boolean isDefaultName(String name) {
+    return name.equals(usedDefaultName);
+  }
+
+  private @Nullable Supplier<SSLContext> contexts(Log log) {
     var authorities = trust;
     var keys = identity;
     if (authorities == null && keys == null) {

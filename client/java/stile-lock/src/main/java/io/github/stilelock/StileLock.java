@@ -5,9 +5,9 @@ import static java.util.Objects.requireNonNull;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.Wire;
-import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
@@ -51,6 +51,7 @@ public final class StileLock implements AutoCloseable {
     this.shared = share != 1;
     this.fastRelease = fastRelease;
     grant.renewWhileReachable(new WeakReference<>(this));
+    driver.awaitWarning(grant);
   }
 
   void reportTo(Hook hook, long waitedNanos) {
@@ -116,7 +117,7 @@ public final class StileLock implements AutoCloseable {
    */
   public void onLost(Runnable action) {
     requireNonNull(action, "action");
-    System.Logger logger = driver.logger(); // The callback must not keep this object reachable.
+    Log log = driver.log(); // The callback must not keep this object reachable.
     grant
         .lost()
         .thenAcceptAsync(
@@ -124,7 +125,8 @@ public final class StileLock implements AutoCloseable {
               try {
                 action.run();
               } catch (RuntimeException | Error e) {
-                logger.log(Level.WARNING, "an onLost action failed after " + loss, e);
+                log.warnLater(
+                    "an onLost action failed", "an onLost action failed after " + loss, e);
               }
             },
             driver.workers());
@@ -139,6 +141,7 @@ public final class StileLock implements AutoCloseable {
    */
   public void keep(Duration lease) throws InterruptedException {
     Futures.get(driver.keep(grant, Wire.positiveMillis("lease", lease)));
+    driver.awaitWarning(grant);
   }
 
   /**
@@ -147,7 +150,7 @@ public final class StileLock implements AutoCloseable {
   public CompletableFuture<@Nullable Void> keepAsync(Duration lease) {
     return driver
         .keep(grant, Wire.positiveMillis("lease", lease))
-        .whenCompleteAsync((result, error) -> {}, driver.workers());
+        .whenCompleteAsync((result, error) -> driver.awaitWarning(grant), driver.workers());
   }
 
   /**
@@ -259,7 +262,7 @@ public final class StileLock implements AutoCloseable {
     confirmation.whenCompleteAsync(
         (result, error) -> {
           if (error != null) {
-            driver.logger().log(Level.WARNING, error.getMessage());
+            driver.log().releaseFailed(error);
           }
         },
         driver.workers());
@@ -307,7 +310,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   private void reportUnawaited(Exception error) {
-    driver.workers().execute(() -> driver.logger().log(Level.WARNING, error.getMessage()));
+    driver.log().releaseFailed(error);
     if (hold != null) {
       hold.releaseFailed(error);
     }

@@ -1,7 +1,7 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.NoValuesYet;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
@@ -14,15 +14,15 @@ public final class Watch {
   private static final Duration PAUSE = Duration.ofMillis(500);
 
   private final Stile client;
-  private final System.Logger logger;
+  private final Log log;
   private final String key;
 
   /** The token that was told last, 0 for a free key, or null at the start. */
   private @Nullable Long told;
 
-  Watch(Stile client, System.Logger logger, String key) {
+  Watch(Stile client, Log log, String key) {
     this.client = client;
-    this.logger = logger;
+    this.log = log;
     this.key = key;
   }
 
@@ -53,7 +53,7 @@ public final class Watch {
           throw e;
         }
         if (!warnedOfValues) {
-          logger.log(Level.WARNING, "cannot watch, and keeps trying: " + e.getMessage());
+          log.warn("cannot watch, and keeps trying", e);
         }
         warnedOfValues = true;
         client.pause(PAUSE);
@@ -63,7 +63,7 @@ public final class Watch {
           throw e;
         }
         if (!warned) {
-          logger.log(Level.WARNING, "the watch is interrupted, and goes on: " + e.getMessage());
+          log.warn("the watch is interrupted, and goes on", e);
         }
         warned = true;
         client.pause(PAUSE);

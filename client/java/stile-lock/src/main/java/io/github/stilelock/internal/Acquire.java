@@ -450,7 +450,8 @@ public final class Acquire extends Seeker<Grant> {
     grant = new Grant(machine, terms, answer.value(), connection);
     grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
     if (!isInternal) {
-      machine.shortened.check(terms.key(), terms.leaseMillis(), answer.leaseMillis(), now - began);
+      machine.shortened.check(
+          grant, terms.key(), terms.leaseMillis(), answer.leaseMillis(), now - began);
     }
     long remaining = grant.remaining(now);
     // A repeated grant tells only the rest of its lease.

@@ -16,7 +16,6 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -38,7 +37,6 @@ public final class Driver {
 
   private static final long CLOSE_WITHIN = SECOND;
   private static final int MAX_BATCH = 1024;
-  private static final int MAX_LOG_BACKLOG = 1000;
 
   private final long origin = System.nanoTime();
   private final Queue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
@@ -52,16 +50,7 @@ public final class Driver {
           new SynchronousQueue<>(),
           task -> daemon("stile-worker", task),
           (task, closedPool) -> task.run());
-  private final ExecutorService logWriter =
-      new ThreadPoolExecutor(
-          0,
-          1,
-          IDLE_THREAD_SECONDS,
-          TimeUnit.SECONDS,
-          new LinkedBlockingQueue<>(MAX_LOG_BACKLOG),
-          task -> daemon("stile-log", task),
-          new ThreadPoolExecutor.DiscardPolicy());
-  private final System.Logger logger;
+  private final Log log;
   private final Selector selector;
   private volatile boolean idle;
   private volatile boolean connected;
@@ -74,8 +63,8 @@ public final class Driver {
   private final Sockets sockets;
   private final @Nullable Lifelines lifelines;
 
-  private Driver(Settings settings, Dialer dialer, System.Logger logger) throws IOException {
-    this.logger = logger;
+  private Driver(Settings settings, Dialer dialer, Log log) throws IOException {
+    this.log = log;
     this.selector = Selector.open();
     this.sockets = new Sockets(this, dialer, selector);
     String prefix = settings.isTied() ? randomTie() : randomNoncePrefix();
@@ -89,12 +78,9 @@ public final class Driver {
 
   /** Returns when a server is connected, every address was dialled once, or after 3 seconds. */
   public static Driver start(
-      Settings settings,
-      Dialer dialer,
-      System.Logger logger,
-      @Nullable ObjLongConsumer<String> onReconnect) {
+      Settings settings, Dialer dialer, Log log, @Nullable ObjLongConsumer<String> onReconnect) {
     try {
-      var driver = new Driver(settings, dialer, logger);
+      var driver = new Driver(settings, dialer, log);
       driver.machine.onReconnect = onReconnect;
       daemon("stile-io", driver::run).start();
       driver.machine.started.join();
@@ -129,8 +115,16 @@ public final class Driver {
     return workers;
   }
 
-  public System.Logger logger() {
-    return logger;
+  public Log log() {
+    return log;
+  }
+
+  /** A call that has made the machine warn about its grant waits for the log: SPEC.md 13.34. */
+  public void awaitWarning(Grant grant) {
+    if (grant.hasWarned) {
+      grant.hasWarned = false;
+      log.awaitWritten();
+    }
   }
 
   public boolean isConnected() {
@@ -293,7 +287,7 @@ public final class Driver {
         selector.select(Math.max(1, Wire.ceilMillis(wakeAt - now())));
       }
     } catch (IOException | RuntimeException e) {
-      logger.log(Level.ERROR, "the I/O thread failed: the client is closed", e);
+      log.add(Level.ERROR, "the I/O thread failed: the client is closed", e);
     } finally {
       terminate();
     }
@@ -349,7 +343,11 @@ public final class Driver {
     sockets.apply(machine);
     while (!machine.logs.isEmpty()) {
       Machine.LogEntry entry = machine.logs.remove();
-      logWriter.execute(() -> logger.log(entry.level(), entry.message()));
+      if (entry.text() == null) {
+        log.add(entry.level(), entry.message(), null);
+      } else {
+        log.warnLater(entry.text(), entry.message(), null);
+      }
     }
     idle = machine.calls.size() == machine.unawaited;
     connected = machine.rotation.isConnected() && !machine.isClosed();
@@ -382,10 +380,9 @@ public final class Driver {
             sockets.close();
           });
     } catch (IOException e) {
-      logger.log(Level.DEBUG, "cannot close the selector", e);
+      log.add(Level.DEBUG, "cannot close the selector", e);
     } finally {
       workers.shutdown();
-      logWriter.shutdown();
       closingEnded.complete(null);
     }
   }

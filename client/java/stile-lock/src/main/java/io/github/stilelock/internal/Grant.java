@@ -8,7 +8,6 @@ import io.github.stilelock.ForbiddenException;
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileException;
 import io.github.stilelock.UnsupportedException;
-import java.lang.System.Logger.Level;
 import java.lang.ref.Reference;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -28,6 +27,10 @@ public final class Grant {
   static final String ENDED_BY_SERVER = "the server had ended it";
 
   final String token;
+
+  /** Whether the call that has got or renewed this grant has caused a warning. */
+  volatile boolean hasWarned;
+
   private final Machine machine;
   private final Terms terms;
   private final long mishapsAtGrant;
@@ -277,7 +280,7 @@ public final class Grant {
           collected
               ? " was garbage collected without being closed"
               : " was not unlocked by the thread \"" + owner.getName() + "\", which has ended";
-      machine.log(Level.WARNING, this + fate + ": its lease will run out");
+      machine.warn("a lock was never closed", this + fate + ": its lease will run out");
     } else {
       keep(new Keep(machine, this, Math.max(1, leaseMillis), Keep.Purpose.AUTOMATIC), now);
     }
@@ -287,7 +290,7 @@ public final class Grant {
   boolean checkLease(long now) {
     if (!ended && holdEnd <= Math.min(now, leaseEnd)) {
       String reason = "it was held for its maxHold of " + Wire.seconds(maxHoldMillis()) + " s";
-      machine.log(Level.WARNING, this + " was lost: " + reason);
+      machine.warn("a lock was held for its maxHold", this + " was lost: " + reason);
       lose(reason);
     } else if (now >= leaseEnd) {
       lose(withLength(RAN_OUT));
@@ -448,7 +451,8 @@ public final class Grant {
         if (keep.purpose == Keep.Purpose.AUTOMATIC) {
           allowForShrinking(request.sentAt, millis, now);
         } else if (onClaimLoss == null) {
-          machine.shortened.check(terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
+          machine.shortened.check(
+              this, terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
         }
         setLease(request.sentAt, millis);
       }
@@ -501,7 +505,7 @@ public final class Grant {
       renews &= !(error instanceof UnsupportedException);
       renewNotBefore =
           now + (error instanceof ForbiddenException ? RETRY_FORBIDDEN : FollowUp.RESEND_EVERY);
-      machine.log(Level.WARNING, error.getMessage());
+      machine.warn("a renewal failed", String.valueOf(error.getMessage()));
     }
     startNextKeep(now);
   }

@@ -27,7 +27,8 @@ final class Machine {
   private static final int REMEMBERED_TOKENS = 1024;
   private static final long START_WITHIN = 3 * Timers.SECOND;
 
-  record LogEntry(Level level, String message) {}
+  /** Only a warning about a single lock or call has a text, which is the same for all of them. */
+  record LogEntry(Level level, String message, @Nullable String text) {}
 
   final Queue<Connection> dials = new ArrayDeque<>();
   final Queue<Connection> writes = new ArrayDeque<>();
@@ -94,7 +95,11 @@ final class Machine {
   }
 
   void log(Level level, String message) {
-    logs.add(new LogEntry(level, message));
+    logs.add(new LogEntry(level, message, null));
+  }
+
+  void warn(String text, String message) {
+    logs.add(new LogEntry(Level.WARNING, message, text));
   }
 
   String newNonce() {

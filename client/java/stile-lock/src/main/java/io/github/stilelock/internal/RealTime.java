@@ -9,7 +9,7 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /** The machine's wall clock, the log, and sleeps that end when the client is closed. */
-public record RealTime(CountDownLatch closed, System.Logger logger) implements Once.Host {
+public record RealTime(CountDownLatch closed, Log log) implements Once.Host {
   @Override
   public Instant now() {
     return Instant.now();
@@ -17,7 +17,7 @@ public record RealTime(CountDownLatch closed, System.Logger logger) implements O
 
   @Override
   public void warn(String message) {
-    logger.log(System.Logger.Level.WARNING, message);
+    log.warn("once: check both clocks", message, null);
   }
 
   @Override

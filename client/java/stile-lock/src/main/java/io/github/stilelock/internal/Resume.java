@@ -54,8 +54,8 @@ final class Resume extends Query<Grant> {
       giveUp(claimLost(), now);
     } else {
       long elapsed = now - request.sentAt;
-      machine.shortened.check(key, terms.leaseMillis(), answer.leaseMillis(), elapsed);
       grant = new Grant(machine, terms, answer.value(), request.connection);
+      machine.shortened.check(grant, key, terms.leaseMillis(), answer.leaseMillis(), elapsed);
       if (answerLost) {
         grant.keepUnanswered(answer.leaseMillis());
       }

@@ -19,12 +19,13 @@ final class ShortenedLeases {
   }
 
   /** An answer tells only what is left of a lease, so the elapsed time may be missing from it. */
-  void check(String key, long askedMillis, long grantedMillis, long elapsed) {
+  void check(Grant grant, String key, long askedMillis, long grantedMillis, long elapsed) {
     boolean isShortened = grantedMillis + Wire.ceilMillis(elapsed) + 1 < askedMillis * 99 / 100;
     if (!isShortened || warned.contains(askedMillis) || warned.size() >= MAX_WARNINGS) {
       return;
     }
     warned.add(askedMillis);
+    grant.hasWarned = true;
     machine.log(
         Level.WARNING,
         ("the node has shortened the lease of \"%s\" from %s s to %s s:"

@@ -1,0 +1,122 @@
+package io.github.stilelock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.ResourceBundle;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** A client acts first, and tells afterwards: SPEC.md 13.34. */
+class BlockedLogTest extends WithServer {
+  private final CompletableFuture<Void> unblocked = new CompletableFuture<>();
+
+  private record OnWarning(Consumer<String> action) implements System.Logger {
+    @Override
+    public String getName() {
+      return "test";
+    }
+
+    @Override
+    public boolean isLoggable(Level level) {
+      return level == Level.WARNING;
+    }
+
+    @Override
+    public void log(Level level, ResourceBundle bundle, String message, Throwable thrown) {
+      if (isLoggable(level)) {
+        action.accept(message);
+      }
+    }
+
+    @Override
+    public void log(Level level, ResourceBundle bundle, String message, Object... parameters) {
+      log(level, bundle, message, (Throwable) null);
+    }
+  }
+
+  private StileBuilder patient(StileBuilder builder, Consumer<String> onWarning) {
+    return builder.retryFor(HOUR).connectTimeout(HOUR).logger(new OnWarning(onWarning));
+  }
+
+  @AfterEach
+  void unblock() {
+    unblocked.complete(null);
+  }
+
+  @Test
+  void hookThatThrowsHearsOfEveryLoss() throws Exception {
+    List<StileEvent> losses = new CopyOnWriteArrayList<>();
+    StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
+    builder.onEvent(
+        event -> {
+          if (event.kind() == StileEvent.Kind.LOSS) {
+            losses.add(event);
+            throw new AssertionError("broken");
+          }
+        });
+    Stile client = builder.connect();
+    List<StileLock> held = List.of(client.acquire("a"), client.acquire("b"));
+    client.close();
+    await().until(() -> losses.size() == held.size());
+  }
+
+  @Test
+  void connectionDoesNotWaitForTheWarningAboutItsSecretFile(@TempDir Path files) throws Exception {
+    Path secret = Files.writeString(files.resolve("secret"), "open-sesame");
+    var variables = Map.of("STILE_ADDRS", node.addresses(), "STILE_SECRET_FILE", secret.toString());
+    var warned = new CompletableFuture<String>();
+    StileBuilder builder =
+        patient(
+            Stile.fromEnv(variables),
+            warning -> {
+              warned.complete(warning);
+              unblocked.join();
+            });
+    Files.writeString(secret, "");
+    try (Stile client = builder.connect()) {
+      await().until(client::isConnected);
+      assertThat(warned.get()).contains("stay in force");
+      unblock();
+    }
+  }
+
+  /** Ends without closing its client. */
+  static final class Program {
+    public static void main(String[] addresses) throws Exception {
+      StileBuilder builder = Stile.builder(addresses[0]).retryFor(Duration.ofHours(1));
+      builder.logger(new OnWarning(System.out::println));
+      builder.onEvent(
+          event -> {
+            throw new AssertionError("broken");
+          });
+      Stile client = builder.connect();
+      for (int i = 0; i < 6; i++) {
+        client.acquire("door").release();
+      }
+    }
+  }
+
+  @Test
+  void shortProgramPrintsItsLastLine() throws Exception {
+    var command = new ArrayList<String>();
+    command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
+    command.addAll(
+        List.of("-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path")));
+    command.addAll(List.of(Program.class.getName(), node.addresses()));
+    Process program = new ProcessBuilder(command).redirectErrorStream(true).start();
+    assertThat(new String(program.getInputStream().readAllBytes(), UTF_8))
+        .contains("2 similar warnings were left out: the onEvent hook failed");
+  }
+}
