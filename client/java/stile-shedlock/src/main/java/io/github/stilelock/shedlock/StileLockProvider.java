@@ -13,6 +13,9 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
@@ -43,6 +46,17 @@ public final class StileLockProvider implements ExtensibleLockProvider {
   private static final System.Logger LOGGER = System.getLogger(StileLockProvider.class.getName());
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(10);
   private static final Duration KEEP_ALIVE_TIMEOUT = Duration.ofSeconds(1);
+
+  /** The keep-alive's thread extends all locks, so it must not wait for the log: SPEC.md 13.34. */
+  private static final Executor KEEP_ALIVE_LOG =
+      new ThreadPoolExecutor(
+          0,
+          1,
+          1,
+          TimeUnit.SECONDS,
+          new LinkedBlockingQueue<>(1000),
+          StileLockProvider::logThread,
+          new ThreadPoolExecutor.DiscardPolicy());
 
   private final Stile client;
   private final String keyPrefix;
@@ -107,6 +121,12 @@ public final class StileLockProvider implements ExtensibleLockProvider {
         }
       }
     }
+  }
+
+  private static Thread logThread(Runnable task) {
+    var thread = new Thread(task, "stile-shedlock-log");
+    thread.setDaemon(true);
+    return thread;
   }
 
   /** The wait for a node must not use up {@code lockAtLeastFor}. */
@@ -203,7 +223,8 @@ public final class StileLockProvider implements ExtensibleLockProvider {
         if (!keepAlive || e instanceof InterruptedException) {
           throw failure("extend", task, e);
         }
-        LOGGER.log(Level.WARNING, "no server has extended \"" + task.getName() + "\" yet");
+        String warning = "no server has extended \"" + task.getName() + "\" yet";
+        KEEP_ALIVE_LOG.execute(() -> LOGGER.log(Level.WARNING, warning));
         return Optional.of(new TaskLock(lock, task));
       }
       if (isCutShort(lock, task, start)) {

@@ -12,6 +12,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.logging.Logger;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -180,6 +181,20 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
         .lock(lockConfig("job", Duration.ofHours(1), Duration.ZERO))
         .orElseThrow();
     node.kill(0);
-    assertThat(CompletableFuture.runAsync(extension.get())).succeedsWithin(Duration.ofSeconds(9));
+    var logging = new CompletableFuture<Void>();
+    var unblocked = new CompletableFuture<Boolean>();
+    Logger log = Logger.getLogger(StileLockProvider.class.getName());
+    log.setFilter(
+        entry -> {
+          logging.complete(null);
+          return unblocked.join();
+        });
+    try {
+      assertThat(CompletableFuture.runAsync(extension.get())).succeedsWithin(Duration.ofSeconds(9));
+      assertThat(logging).succeedsWithin(Duration.ofSeconds(60));
+    } finally {
+      log.setFilter(null);
+      unblocked.complete(false);
+    }
   }
 }
