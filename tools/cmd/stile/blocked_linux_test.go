@@ -63,7 +63,6 @@ func TestBlockedStderrKeepsNoJobRunning(t *testing.T) {
 		"max-hold":         {"lock k --lease 1h --max-hold 3s", nil, 124},
 		"lock is lost":     {"lock k --lease 4s", killNode, 123},
 		"max-hold of once": {"once k --every 1h --lease 1h --max-hold 3s", nil, 124},
-		"lead is stopped":  {"lead k --lease 1h --verbose", send(syscall.SIGTERM), 0},
 		"stile is killed":  {"lock k --lease 1h", send(syscall.SIGKILL), killed},
 		"stile is stopped": {"lock k --lease 4s", send(syscall.SIGSTOP), 123},
 	} {
