@@ -66,14 +66,14 @@ type acquire struct {
 	search  search
 	grant   *Grant // while it is being confirmed
 
-	line       *line
+	keyState   *keyState
 	own        ownReleases
 	several    *several // not nil while it is one of several tries
 	isLongWait bool
 
 	link     link[acquire] // in acquires.all
 	waitLink link[acquire] // in one of the other two lists
-	lineLink link[acquire]
+	keyLink  link[acquire]
 }
 
 type acquireState uint8
@@ -120,13 +120,13 @@ func (m *Machine) newAcquire(call *Call, key string, options *Options, q *query)
 	a.search.clearRound(m)
 	call.operation = a
 	m.acquires.all.push(&a.link, a)
-	a.line = m.lines.use(key)
+	a.keyState = m.keys.use(key)
 	if q == nil {
-		a.line.calls.push(&a.lineLink, a)
+		a.keyState.calls.push(&a.keyLink, a)
 		m.longWaits.watch(a)
 		a.own.find(a)
 	} else {
-		a.line.queries++
+		a.keyState.queries++
 	}
 	switch {
 	case a.Wait == 0:
@@ -182,7 +182,7 @@ func (a *acquire) judgeService() {
 	case acquireAwaitsConnection:
 		s.endsUnserved = true
 	case acquireAwaitsRoom, acquireBehind:
-		queuesKey := func(e *endpoint) bool { return e.isUsable() && a.line.acquiresOn(e.conn) != nil }
+		queuesKey := func(e *endpoint) bool { return e.isUsable() && a.keyState.acquiresOn(e.conn) != nil }
 		isBehindQueued := a.request == nil && slices.ContainsFunc(a.m.pool.endpoints, queuesKey)
 		s.endsUnserved = s.wasRefused || !isBehindQueued
 		if s.reasons == nil && a.older() != nil {
@@ -314,8 +314,8 @@ func (a *acquire) leave() {
 	m.timers.stop(&a.timer)
 	a.link.unlink()
 	if a.query != nil {
-		a.line.queries--
+		a.keyState.queries--
 	}
-	m.lines.touch(a.line)
+	m.keys.touch(a.keyState)
 	m.order.leave(a)
 }

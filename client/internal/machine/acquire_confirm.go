@@ -26,7 +26,7 @@ func (a *acquire) granted(r *request, ans *answer) {
 	g.asked = a.Lease
 	g.keepCap = a.keepCap
 	g.setLease(ans.Lease, start)
-	g.enter(a.line)
+	g.enter(a.keyState)
 	if !a.IsInternal {
 		m.warnIfShortened(a.key, a.Lease, ans.Lease, a.began)
 	}

@@ -49,7 +49,7 @@ func (a *acquire) send(n *Conn) {
 		return
 	}
 	r := m.newRequest(protocol.OpAcquire, a.key, a)
-	r.line = a.line
+	r.keyState = a.keyState
 	r.deadline = a.deadline
 	if a.several != nil {
 		wait = protocol.NoQueue
@@ -277,7 +277,7 @@ func (a *acquire) returnToSilent() bool {
 // the call is doing. A grant that the client knows doesn't decide: it may have been released since.
 func (a *acquire) takeSilentAnswer(r *request, ans *answer) bool {
 	a.forgetSilent(r)
-	isNewGrant := ans.Op == protocol.OpAcquire && !a.m.grants.knows(a.line, ans.Token)
+	isNewGrant := ans.Op == protocol.OpAcquire && !a.m.grants.knows(a.keyState, ans.Token)
 	decides := isNewGrant || ans.Op == protocol.OpTimeout
 	if !decides || a.state == acquireConfirming {
 		abandoned{a.m}.answered(r, ans)
@@ -324,7 +324,7 @@ func (x abandoned) answered(r *request, ans *answer) {
 	if ans.Op != protocol.OpAcquire || r.conn.state == connClosing {
 		return
 	}
-	isSomebodys := ans.Token == r.token || x.m.grants.knows(r.line, ans.Token)
+	isSomebodys := ans.Token == r.token || x.m.grants.knows(r.keyState, ans.Token)
 	if !isSomebodys {
 		x.m.giveBack(r.key, ans.Token, r.conn)
 	}

@@ -182,7 +182,7 @@ func (n *Conn) misfit(r *request, ans *answer) string {
 		}
 	case protocol.OpAcquire:
 		// Two calls with one token would be two holders that no fence can tell apart.
-		if n.m.grants.knows(r.line, ans.Token) && !r.wasAskedElsewhere() {
+		if n.m.grants.knows(r.keyState, ans.Token) && !r.wasAskedElsewhere() {
 			return "a grant that was already given to another call"
 		}
 	}

@@ -28,7 +28,7 @@ type delivery struct {
 	op     protocol.Op
 
 	isFollowed   bool // the next acquire of the key follows it (order.go)
-	isUnawaited  bool // it is or was in the line of its key (second_try.go)
+	isUnawaited  bool // it is or was in the state of its key (second_try.go)
 	isOwed       bool // its 5 s are over, and it is among deliveries.owed
 	isLate       bool // it began after the closing
 	isCutOff     bool // the client has disconnected, and can only read the answer
@@ -53,7 +53,7 @@ type delivery struct {
 	secondTries []*secondTry // that wait for its end
 	timer       timer
 	link        link[delivery] // in deliveries.all
-	lineLink    link[delivery]
+	keyLink     link[delivery]
 }
 
 // deliveries has all deliveries that have not ended.
@@ -139,8 +139,8 @@ func (d *delivery) send() {
 		n.out = protocol.AppendCancel(n.out, []byte(d.key), d.nonce.bytes())
 	}
 	if d.isFollowed {
-		r.line = m.lines.use(r.key)
-		r.line.releases.push(&r.lineLink, r)
+		r.keyState = m.keys.use(r.key)
+		r.keyState.releases.push(&r.keyLink, r)
 	}
 	d.copies++
 	d.pending++

@@ -14,7 +14,7 @@
 //   - effects.go: the work for the driver
 //   - errors.go: why calls fail (13.14)
 //   - timers.go: the time, and what is due
-//   - line.go: all that the client has for one key
+//   - key_state.go: all that the client has for one key
 //   - list.go: a list that does not allocate
 //   - closing.go: the end of a client, and the releases that outlast it (13.31)
 //

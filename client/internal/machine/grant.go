@@ -42,8 +42,8 @@ type Grant struct {
 	renewal renewal
 	release delivery
 
-	line           *line // nil unless it is among the held grants
-	lineLink, link link[Grant]
+	keyState      *keyState // nil unless it is among the held grants
+	keyLink, link link[Grant]
 
 	claim   *Grant   // of a resumed lock
 	resumed *Grant   // of a claim
@@ -175,7 +175,7 @@ type grants struct {
 }
 
 // enter makes a grant known. Now and then it forgets the locks that were neither released nor kept.
-func (g *Grant) enter(l *line) {
+func (g *Grant) enter(s *keyState) {
 	t := &g.m.grants
 	if t.held.len >= max(leastPruned, t.pruneAt) {
 		for _, old := range t.all() {
@@ -184,21 +184,21 @@ func (g *Grant) enter(l *line) {
 		t.pruneAt = 2 * t.held.len
 	}
 	t.held.push(&g.link, g)
-	g.line = l
-	before := l.lastUpTo(g.token)
+	g.keyState = s
+	before := s.lastUpTo(g.token)
 	if before == nil {
-		l.grants.pushFront(&g.lineLink, g)
+		s.grants.pushFront(&g.keyLink, g)
 	} else {
-		l.grants.insert(&g.lineLink, g, before, before.next)
+		s.grants.insert(&g.keyLink, g, before, before.next)
 	}
 }
 
 func (g *Grant) forget() {
-	if g.line != nil {
+	if g.keyState != nil {
 		g.link.unlink()
-		g.lineLink.unlink()
-		g.m.lines.touch(g.line)
-		g.line = nil
+		g.keyLink.unlink()
+		g.m.keys.touch(g.keyState)
+		g.keyState = nil
 	}
 }
 
@@ -206,20 +206,20 @@ func (g *Grant) forget() {
 func (t *grants) all() []*Grant { return slices.Collect(t.held.all()) }
 
 // lastUpTo returns the held grant with the greatest token up to token. Tokens rise, so that is usually the last one.
-func (l *line) lastUpTo(token uint64) *link[Grant] {
-	k := l.grants.tail
+func (s *keyState) lastUpTo(token uint64) *link[Grant] {
+	k := s.grants.tail
 	for k != nil && k.item.token > token {
 		k = k.prev
 	}
 	return k
 }
 
-// find returns nil unless the client holds that grant. l may be nil.
-func (l *line) find(token uint64) *Grant {
-	if l == nil {
+// find returns nil unless the client holds that grant. s may be nil.
+func (s *keyState) find(token uint64) *Grant {
+	if s == nil {
 		return nil
 	}
-	g := l.lastUpTo(token).get()
+	g := s.lastUpTo(token).get()
 	if g == nil || g.token != token {
 		return nil
 	}
@@ -234,7 +234,7 @@ func (t *grants) rememberReleased(key string, token uint64) {
 }
 
 // knows reports whether a call has the grant, or had it of late.
-func (t *grants) knows(l *line, token uint64) bool {
-	wasReleased := t.past != nil && t.past[token%pastGrants] == grantID{l.key, token}
-	return wasReleased || l.find(token) != nil
+func (t *grants) knows(s *keyState, token uint64) bool {
+	wasReleased := t.past != nil && t.past[token%pastGrants] == grantID{s.key, token}
+	return wasReleased || s.find(token) != nil
 }

@@ -180,7 +180,7 @@ func (k *keep) send() bool {
 		n.out = k.record.appendRequest(n.out, g)
 	case k.kind == keepCheck && n.speaks(profileValue):
 		r.op = protocol.OpWho
-		r.line = g.line // its answer has its turn among those to queries
+		r.keyState = g.keyState // its answer has its turn among those to queries
 		n.out = protocol.AppendWho(n.out, []byte(g.key), 0, protocol.NoQueue)
 	case k.kind == keepCheck:
 		k.lease = RoundUp(g.expires - m.now)

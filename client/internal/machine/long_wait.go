@@ -62,8 +62,8 @@ func (w *longWaits) ask(key string) {
 	m := w.m
 	call := new(Call)
 	call.then = func() {
-		l := m.lines.of[key]
-		if call.IsNamed && l != nil && slices.ContainsFunc(slices.Collect(l.calls.all()), func(a *acquire) bool { return a.isLongWait }) {
+		state := m.keys.of[key]
+		if call.IsNamed && state != nil && slices.ContainsFunc(slices.Collect(state.calls.all()), func(a *acquire) bool { return a.isLongWait }) {
 			m.WarnOfWait(key, call.Holder)
 		}
 	}
@@ -73,7 +73,7 @@ func (w *longWaits) ask(key string) {
 // WarnOfWait logs who is in the way of a call for key.
 func (m *Machine) WarnOfWait(key string, h *Holder) {
 	text := protocol.Holding{By: h.By, HeldFor: h.HeldFor, Waiting: h.Waiting}.String()
-	if m.lines.of[key].find(h.Token) != nil || h.By == m.settings.DefaultName {
+	if m.keys.of[key].find(h.Token) != nil || h.By == m.settings.DefaultName {
 		text += "; the holder is this process"
 	}
 	m.emit(Remark{Level: slog.LevelWarn, Text: "stile: still waiting", Attrs: []any{"key", key, "holder", text}})

@@ -44,7 +44,7 @@ type Machine struct {
 
 	acquires  acquires
 	nonces    nonces
-	lines     lines
+	keys      keyStates
 	order     order
 	longWaits longWaits
 
@@ -62,7 +62,7 @@ func New(settings Settings) *Machine {
 	m.nonces.prefix = settings.NoncePrefix
 	m.pool.m = m
 	m.longWaits = longWaits{m: m, askedAt: map[string]Time{}}
-	m.lines.of = map[string]*line{}
+	m.keys.of = map[string]*keyState{}
 	m.deliveries.m = m
 	m.closing.m = m
 	m.pool.open()
@@ -80,7 +80,7 @@ func (m *Machine) Now() Time { return m.now }
 // valid until the next input.
 func (m *Machine) Settle() []Effect {
 	m.timers.run(m.now)
-	m.lines.tidy()
+	m.keys.tidy()
 	effects := m.effects
 	m.effects = m.effects[:0]
 	return effects

@@ -88,7 +88,7 @@ func (id *identity) clashes(q *queue) bool {
 }
 
 func (a *acquire) clashesOn(n *Conn) bool {
-	return a.isKnown && a.clashes(a.line.acquiresOn(n))
+	return a.isKnown && a.clashes(a.keyState.acquiresOn(n))
 }
 
 // takeFreshNonce forgets all that servers know of the acquire.

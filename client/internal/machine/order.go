@@ -15,12 +15,12 @@ type order struct {
 	isLooping bool
 }
 
-func (a *acquire) older() *acquire   { return a.lineLink.prev.get() }
-func (a *acquire) younger() *acquire { return a.lineLink.next.get() }
+func (a *acquire) older() *acquire   { return a.keyLink.prev.get() }
+func (a *acquire) younger() *acquire { return a.keyLink.next.get() }
 
 func (o *order) leave(a *acquire) {
 	younger := a.younger()
-	a.lineLink.unlink()
+	a.keyLink.unlink()
 	o.letGoOn(younger)
 }
 
@@ -151,7 +151,7 @@ func (b barrier) dropped(*request, error) { b.a.request = nil }
 
 // removeRelease is for a release that was answered, or lost with its connection.
 func (o *order) removeRelease(r *request) {
-	r.lineLink.unlink()
+	r.keyLink.unlink()
 	o.letGoOn(r.follower())
 }
 
@@ -160,7 +160,7 @@ func (r *request) follower() *acquire {
 	if !r.hasFollower {
 		return nil
 	}
-	for a := range r.line.calls.all() {
+	for a := range r.keyState.calls.all() {
 		if a.state == acquireBehind && a.request == nil {
 			return a
 		}
@@ -180,7 +180,7 @@ func followable(k *link[request]) *request {
 // connection is full. On another connection it could arrive first, and be refused by the client's own lock. The
 // result is false if there is no release to follow.
 func (a *acquire) followRelease() bool {
-	r := followable(a.line.releases.tail)
+	r := followable(a.keyState.releases.tail)
 	switch {
 	case r == nil || r.conn.endpoint.home.conn == nil || a.search.tried.has(r.conn.endpoint.home.conn):
 		return false

@@ -31,11 +31,11 @@ func TestNonces(t *testing.T) {
 	}
 }
 
-func bareConn() *Conn { return &Conn{m: &Machine{lines: lines{of: map[string]*line{}}}} }
+func bareConn() *Conn { return &Conn{m: &Machine{keys: keyStates{of: map[string]*keyState{}}}} }
 
 func push(n *Conn, r *request) *request {
 	r.conn = n
-	r.line = n.m.lines.use(r.key)
+	r.keyState = n.m.keys.use(r.key)
 	n.pending.push(r)
 	return r
 }
@@ -101,11 +101,11 @@ func TestClashes(t *testing.T) {
 			push(n, &request{op: protocol.OpAcquire, key: "k", movedFrom: from})
 		}
 		id := identity{isKnown: true, movedFrom: position{7, 5}}
-		if id.clashes(n.m.lines.of["k"].acquiresOn(n)) != test.want {
+		if id.clashes(n.m.keys.of["k"].acquiresOn(n)) != test.want {
 			t.Errorf("behind %v: want %v", test.pending, test.want)
 		}
 		id.isKnown = false
-		if id.clashes(n.m.lines.of["k"].acquiresOn(n)) {
+		if id.clashes(n.m.keys.of["k"].acquiresOn(n)) {
 			t.Error("a nonce that no server knows clashes with nothing")
 		}
 	}

@@ -27,8 +27,8 @@ type request struct {
 	movedFrom position
 	barrier   barrierResult
 
-	line        *line // of an A, a W, and a request that the next acquire of its key follows (order.go)
-	lineLink    link[request]
+	keyState    *keyState // of an A, a W, and a request that the next acquire of its key follows (order.go)
+	keyLink     link[request]
 	hasFollower bool
 
 	link      link[request] // in pending.all, or among the free requests
@@ -52,8 +52,8 @@ func (m *Machine) newRequest(op protocol.Op, key string, owner owner) *request {
 }
 
 func (m *Machine) freeRequest(r *request) {
-	if r.line != nil {
-		m.lines.touch(r.line)
+	if r.keyState != nil {
+		m.keys.touch(r.keyState)
 	}
 	r.owner = nil
 	m.freeRequests.pushFront(&r.link, r)
@@ -64,7 +64,7 @@ func (m *Machine) freeRequest(r *request) {
 type pending struct {
 	all    list[request]
 	places uint64
-	// Acquires and queries may wait for long, so they have a queue in the line of their key. Servers answer all other
+	// Acquires and queries may wait for long, so they have a queue in the state of their key. Servers answer all other
 	// requests at once, so such an answer nearly always belongs to the first of these.
 	others queue
 }
@@ -87,7 +87,7 @@ func (n *Conn) oldestPending(op protocol.Op, key []byte) *request {
 	if fits(first) {
 		return first
 	}
-	q := n.m.lines.of[string(key)].queueOn(n, op)
+	q := n.m.keys.of[string(key)].queueOn(n, op)
 	if q != nil {
 		return q.head.item
 	}
@@ -103,8 +103,8 @@ func (p *pending) push(r *request) {
 	r.place = p.places
 	p.all.push(&r.link, r)
 	q := &p.others
-	if r.line != nil && (r.op == protocol.OpAcquire || r.op == protocol.OpWho) {
-		q = r.line.queueFor(r)
+	if r.keyState != nil && (r.op == protocol.OpAcquire || r.op == protocol.OpWho) {
+		q = r.keyState.queueFor(r)
 	}
 	if q.len == 0 || q.movedFrom.chain == r.movedFrom.chain {
 		q.movedFrom = r.movedFrom

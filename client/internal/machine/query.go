@@ -34,7 +34,7 @@ func (m *Machine) Who(call *Call, key string, after uint64, wait, limit time.Dur
 
 func (a *acquire) sendQuery(n *Conn) {
 	a.request = a.m.newRequest(protocol.OpWho, a.key, a)
-	a.request.line = a.line
+	a.request.keyState = a.keyState
 	n.out = protocol.AppendWho(n.out, []byte(a.key), a.query.after, a.query.wait)
 	n.sent(a.request)
 }

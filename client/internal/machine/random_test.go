@@ -459,7 +459,7 @@ func leftIn(m *Machine) string {
 	for name, count := range map[string]int{
 		"timers":            len(m.timers.heap),
 		"acquires":          m.acquires.all.len + m.acquires.awaitingConnection.len + m.acquires.awaitingRoom.len,
-		"lines":             len(m.lines.of),
+		"keys":              len(m.keys.of),
 		"grants":            m.grants.held.len,
 		"keeps":             m.keeps.len,
 		"deliveries":        m.deliveries.all.len + len(m.deliveries.owed),

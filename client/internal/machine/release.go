@@ -17,7 +17,7 @@ func (m *Machine) Release(call *Call, g *Grant, mayBeFast bool) {
 
 // ReleaseToken is Release for a grant of which only the key and the token may be known.
 func (m *Machine) ReleaseToken(call *Call, key string, token uint64) {
-	g := m.lines.of[key].find(token)
+	g := m.keys.of[key].find(token)
 	if g != nil {
 		m.Release(call, g, false)
 		return

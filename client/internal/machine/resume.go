@@ -25,7 +25,7 @@ func (m *Machine) Detach(call *Call, g *Grant) {
 // acquired claim, which is released if the call fails.
 func (m *Machine) Resume(call *Call, key string, token uint64, options *Options, claim *Grant) {
 	claim.check()
-	old := m.lines.of[key].find(token)
+	old := m.keys.of[key].find(token)
 	var refusal error
 	switch {
 	case m.isClosed():
@@ -63,7 +63,7 @@ func (m *Machine) Resume(call *Call, key string, token uint64, options *Options,
 
 // Adopt is Resume without a claim and without renewal. If the client holds the grant itself, Adopt keeps that one.
 func (m *Machine) Adopt(call *Call, key string, token uint64, options *Options) (isNew bool) {
-	g := m.lines.of[key].find(token)
+	g := m.keys.of[key].find(token)
 	isNew = g == nil
 	if isNew {
 		g = m.newUnconfirmed(key, token, options)
@@ -87,7 +87,7 @@ func (m *Machine) newUnconfirmed(key string, token uint64, options *Options) *Gr
 	g.asked = options.Lease.Truncate(time.Millisecond)
 	g.expires = m.now + DeliverFor
 	g.maxHold = options.MaxHold
-	g.enter(m.lines.use(key))
+	g.enter(m.keys.use(key))
 	g.schedule()
 	return g
 }

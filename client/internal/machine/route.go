@@ -137,7 +137,7 @@ func (a *acquire) fit(n *Conn) fit {
 	if !n.isUsable() || !n.pending.hasRoom() || !a.canUse(n) {
 		return fitNot
 	}
-	q := a.line.acquiresOn(n)
+	q := a.keyState.acquiresOn(n)
 	switch {
 	case q == nil || a.query != nil:
 		return fitWell

@@ -11,18 +11,18 @@ import (
 // follows such a release, but its first copy may be lost, redirected or refused. So an acquire that then times
 // out waits for the release, and tries once more (SPEC.md 13.24).
 
-// addUnawaited enters a release of that kind in the line of its key, until it ends.
+// addUnawaited enters a release of that kind in the state of its key, until it ends.
 func (d *delivery) addUnawaited() {
 	if !d.isDone && !d.isUnawaited {
 		d.isUnawaited = true
-		d.m.lines.use(d.key).unawaited.push(&d.lineLink, d)
+		d.m.keys.use(d.key).unawaited.push(&d.keyLink, d)
 	}
 }
 
 func (d *delivery) removeUnawaited() {
 	if d.isUnawaited {
-		d.lineLink.unlink()
-		d.m.lines.touch(d.m.lines.of[d.key])
+		d.keyLink.unlink()
+		d.m.keys.touch(d.m.keys.of[d.key])
 	}
 }
 
@@ -42,11 +42,11 @@ type ownReleases struct {
 }
 
 func (own *ownReleases) find(a *acquire) {
-	own.count = a.line.unawaited.len
+	own.count = a.keyState.unawaited.len
 	if a.m.deliveries.owesUnawaited(a.key) {
 		own.count++
 	} else if own.count == 1 {
-		own.only = a.line.unawaited.head.item
+		own.only = a.keyState.unawaited.head.item
 	}
 }
 
@@ -83,11 +83,11 @@ func (m *Machine) trySecond(call *Call, first *acquire, timeout *Failure) {
 
 // awaited returns a delivery that has yet to end, or nil.
 func (s *secondTry) awaited() *delivery {
-	l := s.m.lines.of[s.first.key]
+	state := s.m.keys.of[s.first.key]
 	cancel := s.first.own.cancel
 	switch {
-	case l != nil && l.unawaited.len > 0 && l.unawaited.head.item.began <= s.first.began:
-		return l.unawaited.head.item
+	case state != nil && state.unawaited.len > 0 && state.unawaited.head.item.began <= s.first.began:
+		return state.unawaited.head.item
 	case cancel != nil && !cancel.isDone:
 		return cancel
 	}

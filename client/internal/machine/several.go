@@ -63,14 +63,14 @@ func (s *several) connForTries() *Conn {
 	}
 	var released *Conn
 	for _, key := range s.keys {
-		l := m.lines.of[key]
-		if l == nil {
+		state := m.keys.of[key]
+		if state == nil {
 			continue
 		}
-		if l.calls.len > 0 {
+		if state.calls.len > 0 {
 			return nil
 		}
-		for r := followable(l.releases.tail); r != nil; r = followable(r.lineLink.prev) {
+		for r := followable(state.releases.tail); r != nil; r = followable(r.keyLink.prev) {
 			if r.conn != released && (released != nil || !s.suits(r.conn)) {
 				return nil
 			}
@@ -94,7 +94,7 @@ func (s *several) suits(n *Conn) bool {
 	if !n.isUsable() || !n.speaks(profileResume) || !like.canUse(n) || n.Pending()+len(s.keys) > maxWaiting {
 		return false
 	}
-	return !slices.ContainsFunc(s.keys, func(key string) bool { return s.m.lines.of[key].acquiresOn(n) != nil })
+	return !slices.ContainsFunc(s.keys, func(key string) bool { return s.m.keys.of[key].acquiresOn(n) != nil })
 }
 
 func (s *several) sendTries(n *Conn) {
