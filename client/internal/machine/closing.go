@@ -123,6 +123,7 @@ func (c *closing) disconnect() {
 	c.stage = stageDisconnected
 	for _, d := range q.owed {
 		d.isDone = true
+		d.stopSending()
 	}
 	q.owed = nil
 	m.timers.stop(&q.timer)

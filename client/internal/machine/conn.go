@@ -132,6 +132,7 @@ func (n *Conn) Received(lines *protocol.Lines) {
 		case err != nil:
 			n.violated("a line longer than 1024 bytes")
 		case !found:
+			n.m.backlog.onTimer()
 			n.m.offerRoom()
 			return
 		case protocol.ParseAnswer(line, &ans.Answer) != nil:
@@ -234,6 +235,7 @@ func (n *Conn) Closed(reason error) {
 	m.timers.stop(&n.dial.timer)
 	m.timers.stop(&n.silence.timer)
 	m.emit(Reset{n})
+	m.wakeBacklog()
 	if was != connDialling {
 		n.endpoint.lost(reason, was == connLive)
 	}

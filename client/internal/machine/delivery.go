@@ -53,6 +53,7 @@ type delivery struct {
 	secondTries []*secondTry // that wait for its end
 	timer       timer
 	link        link[delivery] // in deliveries.all
+	backlogLink link[delivery]
 	keyLink     link[delivery]
 }
 
@@ -108,7 +109,7 @@ func (q *deliveries) offerConnection(hadFailed bool) {
 	}
 }
 
-// send writes one copy, or asks for a connection.
+// send writes one copy, waits for a place on a full connection, or asks for a connection.
 func (d *delivery) send() {
 	m := d.m
 	if d.grant != nil && d.grant.mayBeAnothers() {
@@ -117,10 +118,16 @@ func (d *delivery) send() {
 	}
 	n := d.chooseConn()
 	d.needsConn = n == nil
+	if n != nil && n.isFull() {
+		d.joinBacklog()
+		return
+	}
+	d.backlogLink.unlink()
 	if n == nil {
 		d.dial()
 		return
 	}
+	d.target = nil
 	if d.recordsClaim && !n.speaks(profileValue) {
 		d.endFirstStep()
 	}
@@ -154,10 +161,10 @@ func (d *delivery) chooseConn() *Conn {
 		needs = profileResume
 	}
 	target := d.target
-	d.target = nil
 	if target != nil && target.isUsable() && target.conn.speaks(needs) {
 		return target.conn
 	}
+	d.target = nil
 	return d.m.pool.pickInTurn(d.origin, &d.failed, needs)
 }
 
@@ -330,6 +337,7 @@ func (d *delivery) end(reason error, outcome Outcome) {
 func (d *delivery) stopSending() {
 	d.m.timers.stop(&d.timer)
 	d.link.unlink()
+	d.backlogLink.unlink()
 }
 
 // owe goes on with the release of a lock whose caller has heard that it is undelivered. Otherwise an outage of 5 s
@@ -352,11 +360,19 @@ func (q *deliveries) onTimer() {
 	}
 }
 
+// isStillOwed reports whether an owed release can still free its key.
+func (d *delivery) isStillOwed() bool {
+	return !d.isDone && d.m.now < d.grant.expires && !d.grant.mayBeAnothers()
+}
+
 // resendOwed sends all owed releases, or only those that found no connection last time.
 func (q *deliveries) resendOwed(all bool) {
-	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool {
-		return d.isDone || q.m.now >= d.grant.expires || d.grant.mayBeAnothers()
-	})
+	for _, d := range q.owed {
+		if !d.isStillOwed() {
+			d.stopSending()
+		}
+	}
+	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool { return !d.isStillOwed() })
 	for _, d := range q.owed {
 		if (all || d.needsConn) && d.isUndelivered() {
 			d.hurried = 0

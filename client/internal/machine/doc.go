@@ -26,6 +26,7 @@
 //   - dial.go: one attempt to connect (13.2)
 //   - redirect.go: which redirects are followed (13.8, 13.9)
 //   - further.go: further connections to an address whose own is full (13.16)
+//   - backlog.go: keeps, releases and cancels that wait for a place on a full connection (13.16)
 //   - conn.go: one connection, and the answers that fit nothing (13.13)
 //   - pending.go: the request that an answer belongs to (3.2)
 //   - hello.go: the profiles of a server (13.20)

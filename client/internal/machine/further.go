@@ -23,18 +23,7 @@ func (a *acquire) awaitRoom() {
 }
 
 // offerRoom lets the calls that wait for a place go on, oldest first, while there is one.
-func (m *Machine) offerRoom() {
-	waiting := &m.acquires.awaitingRoom
-	for waiting.len > 0 {
-		a := waiting.pop()
-		a.route()
-		if a.state == acquireAwaitsRoom {
-			a.waitLink.unlink()
-			waiting.pushFront(&a.waitLink, a) // it keeps its turn
-			return
-		}
-	}
-}
+func (m *Machine) offerRoom() { m.acquires.awaitingRoom.drain((*acquire).route) }
 
 // openFurther opens as many further connections to home's address as the waiting calls need.
 func (p *pool) openFurther(home *endpoint) {

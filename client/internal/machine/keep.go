@@ -47,10 +47,11 @@ type keep struct {
 	target *endpoint // where a redirect leads
 	dials  int
 
-	timer     timer
-	hasTurn   bool
-	queueLink link[keep] // in keeping.queue
-	link      link[keep] // in Machine.keeps
+	timer       timer
+	hasTurn     bool
+	queueLink   link[keep] // in keeping.queue
+	link        link[keep] // in Machine.keeps
+	backlogLink link[keep]
 }
 
 // Keep makes the lease end after lease from now. 0 asks for as much as was granted last.
@@ -163,14 +164,20 @@ func (k *keep) sendIfDue() {
 	}
 }
 
-// send reports whether it has found a connection.
+// send reports whether it has found a connection. If that is full, the copy waits in the backlog.
 func (k *keep) send() bool {
 	m := k.m
 	g := k.grant
 	n := k.chooseConn()
+	if n != nil && n.isFull() {
+		k.joinBacklog()
+		return true
+	}
+	k.backlogLink.unlink()
 	if n == nil {
 		return false
 	}
+	k.target = nil
 	k.allowForStray()
 	r := m.newRequest(protocol.OpKeep, g.key, k)
 	r.token = g.token
@@ -215,10 +222,10 @@ func (k *keep) chooseConn() *Conn {
 	if target != nil && !target.isStopped && target.isTrying {
 		return nil
 	}
-	k.target = nil
 	if target != nil && target.isUsable() && target.conn.speaks(needs) {
 		return target.conn
 	}
+	k.target = nil
 	n := p.pickInTurn(k.grant.origin, &k.failed, needs)
 	switch {
 	case n != nil:
@@ -371,6 +378,7 @@ func (k *keep) finish(failure *Failure) {
 	m.timers.stop(&k.timer)
 	k.link.unlink()
 	k.queueLink.unlink()
+	k.backlogLink.unlink()
 	next := g.currentKeep()
 	if next != nil {
 		next.wake()

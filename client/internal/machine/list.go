@@ -25,6 +25,13 @@ type list[T any] struct {
 
 func (l *list[T]) push(k *link[T], item *T) { l.insert(k, item, l.tail, nil) }
 
+// join is push, unless the item is in the list already.
+func (l *list[T]) join(k *link[T], item *T) {
+	if k.list == nil {
+		l.push(k, item)
+	}
+}
+
 func (l *list[T]) pushFront(k *link[T], item *T) { l.insert(k, item, nil, l.head) }
 
 func (l *list[T]) insert(k *link[T], item *T, prev, next *link[T]) {
@@ -67,6 +74,22 @@ func (l *list[T]) pop() *T {
 	item := l.head.item
 	l.head.unlink()
 	return item
+}
+
+// drain removes one item after the other, and passes it to goOn. If goOn enters the item again, the item keeps its
+// turn, and drain stops. It reports whether the list is empty.
+func (l *list[T]) drain(goOn func(*T)) bool {
+	for l.len > 0 {
+		k := l.head
+		item := l.pop()
+		goOn(item)
+		if k.list == l {
+			k.unlink()
+			l.pushFront(k, item)
+			return false
+		}
+	}
+	return true
 }
 
 // all yields the items. The loop may add items, and remove the one that it is at.

@@ -39,6 +39,7 @@ type Machine struct {
 	effects  []Effect
 
 	pool         pool
+	backlog      backlog
 	freeRequests list[request]
 	answer       answer // the one that is being handled
 

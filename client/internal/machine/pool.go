@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 )
@@ -123,26 +124,30 @@ func (s *connSet) clear() {
 	*s = (*s)[:0]
 }
 
-// pick chooses the connection for a request that is no acquire: origin while that is live, else the
-// next in the rotation, else a spare. It returns nil if none has the profiles.
+// pick chooses the connection for a request that is no acquire: origin while that is live, else the next in the
+// rotation. If these are full, the result is a full one, because a spare would only redirect the request. It is a
+// spare if there is no other, and nil if none has the profiles.
 func (p *pool) pick(origin *Conn, avoid connSet, needs profiles) *Conn {
-	suits := func(n *Conn) bool {
-		return n.isUsable() && n.Pending() < MaxPending && n.speaks(needs) && !avoid.has(n)
-	}
+	suits := func(n *Conn) bool { return n.isUsable() && n.speaks(needs) && !avoid.has(n) }
+	var full, spare *Conn
 	if suits(origin) {
-		return origin
+		if !origin.isFull() {
+			return origin
+		}
+		full = origin
 	}
-	var spare *Conn
 	for e := range p.rotation() {
 		switch {
 		case !suits(e.conn):
-		case !e.isSpare:
+		case e.isSpare:
+			spare = cmp.Or(spare, e.conn)
+		case e.conn.isFull():
+			full = cmp.Or(full, e.conn)
+		default:
 			return e.conn
-		case spare == nil:
-			spare = e.conn
 		}
 	}
-	return spare
+	return cmp.Or(full, spare)
 }
 
 // pickInTurn is pick for a release, a keep or a cancel that the connections in failed have not served.

@@ -461,6 +461,7 @@ func leftIn(m *Machine) string {
 		"acquires":          m.acquires.all.len + m.acquires.awaitingConnection.len + m.acquires.awaitingRoom.len,
 		"keys":              len(m.keys.of),
 		"grants":            m.grants.held.len,
+		"backlog":           m.backlog.keeps.len + m.backlog.deliveries.len,
 		"keeps":             m.keeps.len,
 		"deliveries":        m.deliveries.all.len + len(m.deliveries.owed),
 		"outstanding locks": m.outstanding,

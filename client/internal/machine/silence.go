@@ -98,6 +98,7 @@ func (s *silence) fallSilent() {
 	n := s.conn
 	s.isSilent = true
 	n.m.pool.troubles++
+	n.m.wakeBacklog()
 	for r := range n.pending.all.all() {
 		switch owner := r.owner.(type) {
 		case *acquire:
