@@ -103,8 +103,8 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 // Lock returns the lock of one key, which has its token; nil for a key that is not
 // among them.
 func (ls *Locks) Lock(key string) *Lock {
-	i := slices.IndexFunc(ls.grants, func(g *machine.Grant) bool { return g.Key() == key })
-	if i < 0 {
+	i, isFound := slices.BinarySearchFunc(ls.grants, key, func(g *machine.Grant, key string) int { return cmp.Compare(g.Key(), key) })
+	if !isFound {
 		return nil
 	}
 	return lockOf(ls.grants[i])

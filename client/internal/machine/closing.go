@@ -85,7 +85,7 @@ func (c *closing) onTimer() {
 	m := c.m
 	switch {
 	case m.HasAwaitedWork():
-	case m.now < c.graceEnds && m.deliveries.hasRelease():
+	case m.now < c.graceEnds && m.deliveries.counts[weightGrace] > 0:
 		m.timers.set(&c.timer, c, c.graceEnds)
 	default:
 		c.disconnect()
@@ -95,10 +95,8 @@ func (c *closing) onTimer() {
 // HasAwaitedWork reports whether a closed client keeps its connections beyond the grace: for a record, and for a
 // release that has a caller or began after the closing.
 func (m *Machine) HasAwaitedWork() bool {
-	for d := range m.deliveries.all.all() {
-		if d.isLate || d.callers.len > 0 {
-			return true
-		}
+	if m.deliveries.counts[weightAwaited] > 0 {
+		return true
 	}
 	for k := range m.keeps.all() {
 		if k.kind == keepRecord {
@@ -108,13 +106,30 @@ func (m *Machine) HasAwaitedWork() bool {
 	return false
 }
 
-func (q *deliveries) hasRelease() bool {
-	for d := range q.all.all() {
-		if d.op == protocol.OpRelease {
-			return true
-		}
+// weight says how long a delivery keeps the connections of a closed client.
+type weight uint8
+
+const (
+	weightNone    weight = iota // a cancel, or a release that is not being sent
+	weightGrace                 // a release that no caller waits for
+	weightAwaited               // any other release
+	weights
+)
+
+// weigh is called after each change that the weight depends on. A closed client asks for the counts after each
+// release, and a search would take quadratic time.
+func (d *delivery) weigh() {
+	counts := &d.m.deliveries.counts
+	counts[d.weight]--
+	switch {
+	case d.link.list == nil || d.op != protocol.OpRelease:
+		d.weight = weightNone
+	case d.isLate || d.callers.len > 0:
+		d.weight = weightAwaited
+	default:
+		d.weight = weightGrace
 	}
-	return false
+	counts[d.weight]++
 }
 
 func (c *closing) disconnect() {

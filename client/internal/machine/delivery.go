@@ -37,6 +37,7 @@ type delivery struct {
 	isFast       bool // its caller waits only for the write (fast_release.go)
 	hasGoneOn    bool // and has gone on
 	isDone       bool
+	weight       weight
 
 	began    Time
 	copies   int32 // written so far
@@ -59,16 +60,18 @@ type delivery struct {
 
 // deliveries has all deliveries that have not ended.
 type deliveries struct {
-	m     *Machine
-	all   list[delivery] // within their 5 s
-	owed  []*delivery
-	timer timer // for owed
+	m      *Machine
+	all    list[delivery] // within their 5 s
+	owed   []*delivery
+	timer  timer        // for owed
+	counts [weights]int // of all; that of weightNone means nothing
 }
 
 // start writes the first copy.
 func (d *delivery) start() {
 	d.began = d.m.now
 	d.m.deliveries.all.push(&d.link, d)
+	d.weigh()
 	d.resendAfter(ResendEvery)
 	d.send()
 }
@@ -337,7 +340,9 @@ func (d *delivery) end(reason error, outcome Outcome) {
 func (d *delivery) stopSending() {
 	d.m.timers.stop(&d.timer)
 	d.link.unlink()
+	d.weigh()
 	d.backlogLink.unlink()
+	d.removeOwed()
 }
 
 // owe goes on with the release of a lock whose caller has heard that it is undelivered. Otherwise an outage of 5 s
@@ -350,6 +355,7 @@ func (q *deliveries) owe(d *delivery) {
 	owed.initRelease(d.grant)
 	owed.origin = nil
 	q.owed = append(q.owed, owed)
+	owed.addOwed()
 	q.m.timers.setBy(&q.timer, q, q.m.now+resendOwedEvery)
 }
 

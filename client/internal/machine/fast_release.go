@@ -27,7 +27,9 @@ func (d *delivery) makeFast() {
 func (d *delivery) letBlockGoOn() {
 	if d.isFast && !d.hasGoneOn && !d.isDone {
 		d.hasGoneOn = true
+		call := d.callers.pop()
+		d.weigh()
 		d.m.closing.review()
-		d.m.finish(d.callers.pop(), nil)
+		d.m.finish(call, nil)
 	}
 }

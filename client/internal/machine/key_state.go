@@ -11,11 +11,12 @@ type keyState struct {
 	grants    list[Grant]    // that are held, ascending by token
 	releases  list[request]  // that are unanswered
 	unawaited list[delivery] // see second_try.go
+	owed      list[delivery] // those of unawaited whose 5 s are over
 	link      link[keyState] // in one of the lists of keyStates
 }
 
 func (s *keyState) isEmpty() bool {
-	count := s.calls.len + s.queries + s.grants.len + s.releases.len + s.unawaited.len
+	count := s.calls.len + s.queries + s.grants.len + s.releases.len + s.unawaited.len + s.owed.len
 	for _, q := range s.queues {
 		count += q.len
 	}

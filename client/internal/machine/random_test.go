@@ -462,6 +462,7 @@ func leftIn(m *Machine) string {
 		"keys":              len(m.keys.of),
 		"grants":            m.grants.held.len,
 		"backlog":           m.backlog.keeps.len + m.backlog.deliveries.len,
+		"weighed releases":  m.deliveries.counts[weightGrace] + m.deliveries.counts[weightAwaited],
 		"keeps":             m.keeps.len,
 		"deliveries":        m.deliveries.all.len + len(m.deliveries.owed),
 		"outstanding locks": m.outstanding,

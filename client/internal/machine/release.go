@@ -156,6 +156,7 @@ func (m *Machine) awaitRelease(call *Call, d *delivery, isFast bool) {
 	default:
 		call.operation = d
 		d.callers.push(&call.link, call)
+		d.weigh()
 		if isFast && d.lastConn != nil {
 			d.makeFast()
 		}
@@ -165,6 +166,7 @@ func (m *Machine) awaitRelease(call *Call, d *delivery, isFast bool) {
 // abandon ends the call, and not the sending.
 func (d *delivery) abandon(call *Call, reason error) {
 	call.link.unlink()
+	d.weigh()
 	d.m.closing.review()
 	d.m.finish(call, &Failure{Op: "release", Key: d.key, Outcome: MayHaveHappened, Reason: reason})
 }

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -26,11 +25,31 @@ func (d *delivery) removeUnawaited() {
 	}
 }
 
-// owesUnawaited reports whether an unawaited release of the key was undelivered for its 5 s, and still is.
-func (q *deliveries) owesUnawaited(key string) bool {
-	return slices.ContainsFunc(q.owed, func(d *delivery) bool {
-		return d.key == key && !d.isDone && d.grant.release.isUnawaited && q.m.now < d.grant.expires
-	})
+// addOwed enters an owed release in the state of its key, if it goes on with an unawaited one.
+func (d *delivery) addOwed() {
+	if d.grant.release.isUnawaited {
+		d.m.keys.use(d.key).owed.push(&d.keyLink, d)
+	}
+}
+
+func (d *delivery) removeOwed() {
+	if d.isOwed && d.keyLink.list != nil {
+		d.keyLink.unlink()
+		d.m.keys.touch(d.m.keys.of[d.key])
+	}
+}
+
+// owesUnawaited reports whether an unawaited release of the key was undelivered for its 5 s, and still is. s may be nil.
+func (s *keyState) owesUnawaited(now Time) bool {
+	if s == nil {
+		return false
+	}
+	for d := range s.owed.all() {
+		if now < d.grant.expires {
+			return true
+		}
+	}
+	return false
 }
 
 // ownReleases are the unawaited releases of its key that an acquire has found at its start.
@@ -43,7 +62,7 @@ type ownReleases struct {
 
 func (own *ownReleases) find(a *acquire) {
 	own.count = a.keyState.unawaited.len
-	if a.m.deliveries.owesUnawaited(a.key) {
+	if a.keyState.owesUnawaited(a.m.now) {
 		own.count++
 	} else if own.count == 1 {
 		own.only = a.keyState.unawaited.head.item
@@ -107,7 +126,7 @@ func (s *secondTry) onTimer() {
 	own := &s.first.own
 	firstMayHold := own.cancel != nil && own.cancel.failure != nil && !m.isClosed()
 	switch {
-	case firstMayHold || m.deliveries.owesUnawaited(s.first.key):
+	case firstMayHold || m.keys.of[s.first.key].owesUnawaited(m.now):
 		// The client itself may still be in the way, so the timeout says nothing about others.
 		failure := s.failure(ErrTimeout)
 		failure.Unserved = true
