@@ -50,6 +50,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		return nil, notDone("acquire", key, err)
 	}
 	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Acquire(call, key, &p.Options) })
+	c.awaitLogOfSearch(result.Err, key)
 	return lockOf(result.Grant), result.Err
 }
 

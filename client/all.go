@@ -17,7 +17,8 @@ const maxKeys = 1000
 // many goroutines.
 type Locks struct {
 	c      *Client
-	grants []*machine.Grant // ascending by key
+	keys   []string         // ascending
+	grants []*machine.Grant // of keys
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -65,10 +66,11 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Lock
 		return nil, notDone("acquire", keys[0], err)
 	}
 	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.AcquireAll(call, keys, &p.Options) })
+	c.awaitLogOfSearch(result.Err, keys...)
 	if result.Err != nil {
 		return nil, result.Err
 	}
-	ls := &Locks{c: c, grants: result.Grants}
+	ls := &Locks{c: c, keys: keys, grants: result.Grants}
 	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
 	ls.attach(ls.cancel)
 	return ls, nil
@@ -103,7 +105,7 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 // Lock returns the lock of one key, which has its token; nil for a key that is not
 // among them.
 func (ls *Locks) Lock(key string) *Lock {
-	i, isFound := slices.BinarySearchFunc(ls.grants, key, func(g *machine.Grant, key string) int { return cmp.Compare(g.Key(), key) })
+	i, isFound := slices.BinarySearch(ls.keys, key)
 	if !isFound {
 		return nil
 	}
@@ -137,5 +139,7 @@ func (ls *Locks) Release(ctx context.Context) error { return ls.release(ctx, fal
 
 func (ls *Locks) release(ctx context.Context, mayBeFast bool) error {
 	ls.cancel(ErrReleased)
-	return ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseAll(call, ls.grants, mayBeFast) }).Err
+	err := ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseAll(call, ls.grants, mayBeFast) }).Err
+	ls.c.awaitLog(ls.keys...)
+	return err
 }

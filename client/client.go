@@ -42,6 +42,7 @@ func Dial(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
 }
 
 func dialWith(ctx context.Context, addrs string, cfg config) (*Client, error) {
+	defer cfg.logQueue.Flush(context.Background())
 	addresses, err := parseAddresses(addrs)
 	err = cmp.Or(cfg.err, err, contextError(ctx))
 	if err != nil {
@@ -118,9 +119,7 @@ func (c *Client) handle(effect machine.Effect) {
 	case machine.Notice:
 		e.Stop(ErrLeaseLost)
 	case machine.Log:
-		c.cfg.log.Log(context.Background(), e.Level, e.Text, e.Attrs...)
-	case machine.Remark:
-		c.driver.Later(func() { c.cfg.log.Log(context.Background(), e.Level, e.Text, e.Attrs...) })
+		c.cfg.logQueue.Add(e.Level, e.Key, e.Text, e.Attrs...)
 	case machine.Loss:
 		lockOf(e.Grant).report(Event{Kind: EventLoss, Err: e.Err})
 	case machine.Hold:

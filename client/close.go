@@ -7,8 +7,11 @@ import (
 	"github.com/stile-lock/stile/client/internal/machine"
 )
 
-// closeLimit is how long Close waits.
-const closeLimit = 900 * time.Millisecond
+// Close waits for the connections, and then for the log, until so long after its start.
+const (
+	closeLimit    = 900 * time.Millisecond
+	closeLogLimit = 990 * time.Millisecond
+)
 
 // Close ends every pending call but a release with [ErrClosed], and returns within a second. It
 // cancels what waits in a queue, as far as the last lines can still be delivered. Closing again,
@@ -25,10 +28,20 @@ const closeLimit = 900 * time.Millisecond
 // Close waits up to 0.6 seconds for the releases that are under way. After that, a release for which
 // a caller still waits keeps its five seconds, and the connections are closed when it has ended.
 // [Client.RunOnce] gets 0.6 seconds to record a job that was done before the closing.
+// Close also waits for the lines of the [Logger], unless its handler blocks.
 func (c *Client) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeLogLimit)
+	defer cancel()
+	c.disconnect()
+	c.step((*machine.Machine).LogCounts)
+	c.cfg.logQueue.Flush(ctx)
+	return nil
+}
+
+func (c *Client) disconnect() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
 	defer cancel()
-	go func() { // the caller may be a log handler, which runs while the machine is locked
+	go func() { // this step calls the hook, which may block
 		defer cancel()
 		m := c.driver.Lock()
 		m.Close()
@@ -41,7 +54,6 @@ func (c *Client) Close() error {
 		}
 	}()
 	<-ctx.Done()
-	return nil
 }
 
 // awaitDisconnect is for a call after Close, which has kept or opened connections. No goroutine may outlast both
@@ -56,6 +68,7 @@ func (c *Client) awaitDisconnect() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
 	defer cancel()
 	awaitClosed(ctx, idle)
+	c.cfg.logQueue.Flush(ctx)
 }
 
 // awaitClosed returns when ch is closed or ctx has ended, and at once if ch is nil.

@@ -6,10 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"time"
+
+	"github.com/stile-lock/stile/client/internal/logqueue"
 )
 
 // DialEnv is [Dial] with the settings of the environment, which the program stile reads as well:
@@ -32,7 +33,7 @@ import (
 // STILE_ variables are ignored, with a warning to the [Logger] if the name looks misspelt.
 func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
 	cfg := newConfig(opts)
-	warnOfMisspelt(cfg.log, os.Environ())
+	warnOfMisspelt(cfg.logQueue, os.Environ())
 	addrs, err := cfg.readEnv(os.LookupEnv)
 	cfg.err = cmp.Or(cfg.err, err)
 	return dialWith(ctx, addrs, cfg)
@@ -59,7 +60,7 @@ func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string,
 		e.apply(c, "STILE_SECRET_FILE", SecretFile)
 	}
 	if c.credentials == nil && c.tls == nil {
-		c.tlsFiles = e.tlsFiles(c.log)
+		c.tlsFiles = e.tlsFiles(c.logQueue)
 	}
 	return addrs, e.err
 }
@@ -114,7 +115,7 @@ func retryForText(text string) Option {
 type tlsFiles struct{ ca, cert, key string }
 
 // tlsFiles returns nil for no TLS.
-func (e *environment) tlsFiles(log *slog.Logger) *tlsFiles {
+func (e *environment) tlsFiles(log *logqueue.Queue) *tlsFiles {
 	f := tlsFiles{e.get("STILE_TLS_CA"), e.get("STILE_TLS_CERT"), e.get("STILE_TLS_KEY")}
 	switch on := e.get("STILE_TLS"); strings.ToLower(on) {
 	case "true", "1", "yes":
@@ -131,7 +132,7 @@ func (e *environment) tlsFiles(log *slog.Logger) *tlsFiles {
 	return &f
 }
 
-func (f *tlsFiles) read(log *slog.Logger) (*tls.Config, error) {
+func (f *tlsFiles) read(log *logqueue.Queue) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.ca != "" {
 		pool, malformed, err := ReadCAFile(f.ca)

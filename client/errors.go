@@ -279,6 +279,12 @@ func renamed(err error, op, key string) error {
 	return e
 }
 
+// isUnserved reports whether a call has failed because no server has served it.
+func isUnserved(err error) bool {
+	e, isOurs := errors.AsType[*Error](err)
+	return isOurs && e.Unserved || errors.Is(err, ErrNoConnection) || errors.Is(err, ErrNoActive)
+}
+
 // lasting reports whether no later try can mend err.
 func lasting(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||

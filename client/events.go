@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"strconv"
 	"time"
 
@@ -69,7 +70,7 @@ func (c *Client) tell(ctx context.Context, e Event) {
 	defer func() {
 		reason := recover()
 		if reason != nil {
-			c.cfg.log.Error("stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason)
+			c.warn(slog.LevelError, e.Key, "stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason)
 		}
 	}()
 	c.cfg.onEvent(ctx, e)

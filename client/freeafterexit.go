@@ -39,7 +39,7 @@ func (c *Client) openLifelines(planner *transport.Planner) {
 	}
 	if cfg.dialLifeline == nil {
 		// Such a connection is not bound first, and its owner could close it in order.
-		cfg.log.Warn(lifeline.NoLifeline, "reason", errors.New("the client has a Dialer, and a lifeline needs a socket of the client's own"))
+		cfg.logQueue.Warn(lifeline.NoLifeline, "reason", errors.New("the client has a Dialer, and a lifeline needs a socket of the client's own"))
 		return
 	}
 	c.lifelines = lifeline.New(lifeline.Settings{
@@ -50,7 +50,7 @@ func (c *Client) openLifelines(planner *transport.Planner) {
 		ConnectTimeout: cfg.connectTimeout,
 		Planner:        planner,
 		Dial:           cfg.dialLifeline,
-		Log:            cfg.log,
+		Log:            cfg.logQueue,
 		NewServerError: newServerError,
 	}, c.addresses)
 }

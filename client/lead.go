@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -66,7 +67,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		}
 		pause = min(pause, longest)
 		if !began.IsZero() || !warning.repeats(err) {
-			c.cfg.log.Warn("stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
+			c.warn(slog.LevelWarn, key, "stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
 		}
 		c.pause(ctx, pause)
 	}

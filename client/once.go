@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -157,7 +158,7 @@ func (o *once) checkClock(record OnceResult, lease time.Duration) {
 	if offset < 0 {
 		text += ", unless the servers were away for so long"
 	}
-	o.c.cfg.log.Warn(text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
+	o.c.warn(slog.LevelWarn, o.key, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
 }
 
 // decide returns the lock if the job is to run here, or else why not.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/lifeline"
+	"github.com/stile-lock/stile/client/internal/logqueue"
 	"github.com/stile-lock/stile/client/internal/machine"
 	"github.com/stile-lock/stile/client/internal/transport"
 	"github.com/stile-lock/stile/protocol"
@@ -29,6 +30,7 @@ type config struct {
 	name             string
 	named            bool // by an option
 	log              *slog.Logger
+	logQueue         *logqueue.Queue // the only way to log
 	retryFor         time.Duration
 	retryUnreachable bool // for retryFor, too
 	onlyListed       bool
@@ -98,8 +100,11 @@ func Name(name string) Option {
 // Logger receives what goes wrong in the background: lost connections, and
 // answers that fit no request. Without this option, warnings and errors go to
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
-// nonce is ever logged. The handler runs while the client is locked, so [Client.Close]
-// is the only call that it may make on the client or its locks.
+// nonce is ever logged.
+//
+// The handler runs in a goroutine of its own, so a handler that blocks holds up no lock. Up to 1,000
+// lines wait for it, and further ones are dropped and counted. A call waits up to a second for the
+// warnings about its key, and [Client.Close] waits for all lines.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {
@@ -163,7 +168,7 @@ func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, e
 			secret, err = ReadSecretFile(c.secretFile)
 		}
 		if c.tlsFiles != nil && err == nil {
-			cfg, err = c.tlsFiles.read(c.log)
+			cfg, err = c.tlsFiles.read(c.logQueue)
 		}
 		return secret, cfg, err
 	}
@@ -188,6 +193,7 @@ func newConfig(opts []Option) config {
 	for _, o := range opts {
 		o(&c)
 	}
+	c.logQueue = logqueue.New(c.log.Handler())
 	return c
 }
 

@@ -25,7 +25,9 @@ import (
 func (l *Lock) Release(ctx context.Context) error { return l.release(ctx, false) }
 
 func (l *Lock) release(ctx context.Context, mayBeFast bool) error {
-	return l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Release(call, &l.grant, mayBeFast) }).Err
+	err := l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Release(call, &l.grant, mayBeFast) }).Err
+	l.c.awaitLog(l.Key())
+	return err
 }
 
 // Release gives back a grant of which only key and token are known, such as
@@ -37,7 +39,9 @@ func (c *Client) Release(ctx context.Context, key string, token uint64) error {
 	if err != nil {
 		return notDone("release", key, err)
 	}
-	return c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseToken(call, key, token) }).Err
+	err = c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseToken(call, key, token) }).Err
+	c.awaitLog(key)
+	return err
 }
 
 func checkGrant(key string, token uint64) error {

@@ -62,6 +62,7 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 	}
 	l := lockOf(result.Grant)
 	l.observe(ctx)
+	c.awaitLog(key)
 	return l, nil
 }
 
@@ -75,11 +76,10 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 			return claim, nil
 		}
 		e.Outcome = DidNotHappen // nothing was sent for the lock
-		isUnserved := e.Unserved || errors.Is(err, ErrNoConnection) || errors.Is(err, ErrNoActive)
 		switch {
 		case errors.Is(err, ErrBusy):
 			return nil, &Error{Outcome: DidNotHappen, Err: ErrAlreadyResumed}
-		case !isUnserved:
+		case !isUnserved(err):
 			return nil, err
 		}
 		c.pause(ctx, min(machine.ResendEvery, time.Until(giveUpAt)))
@@ -117,5 +117,6 @@ func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time
 	if l != nil && isNew {
 		l.observe(ctx)
 	}
+	c.awaitLog(key)
 	return l, result.Err
 }

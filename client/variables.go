@@ -1,10 +1,11 @@
 package client
 
 import (
-	"log/slog"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/stile-lock/stile/client/internal/logqueue"
 )
 
 // variables are those that [DialEnv] reads, in the order of SPEC.md 13.26.
@@ -19,7 +20,7 @@ const (
 )
 
 // warnOfMisspelt names the variables that look misspelt. It never shows a value, which may be a secret.
-func warnOfMisspelt(log *slog.Logger, environ []string) {
+func warnOfMisspelt(log *logqueue.Queue, environ []string) {
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
 		meant := meantVariable(name)

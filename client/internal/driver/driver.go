@@ -178,7 +178,7 @@ func (d *Driver) setTimer() {
 	switch {
 	case deadline < d.timerAt:
 		d.timerAt = deadline
-		// A log handler may have taken its time in this step. A timer of 0 can crash testing/synctest under -race.
+		// A long step may have passed the deadline. A timer of 0 can crash testing/synctest under -race.
 		d.timer.Reset(max(deadline-d.now(), time.Nanosecond))
 	case deadline == machine.Never:
 		d.timerAt = deadline

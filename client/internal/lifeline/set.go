@@ -11,11 +11,11 @@ package lifeline
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/client/internal/logqueue"
 	"github.com/stile-lock/stile/client/internal/machine"
 	"github.com/stile-lock/stile/client/internal/transport"
 	"github.com/stile-lock/stile/protocol"
@@ -36,7 +36,7 @@ type Settings struct {
 	ConnectTimeout time.Duration
 	Planner        *transport.Planner
 	Dial           transport.DialFunc
-	Log            *slog.Logger
+	Log            *logqueue.Queue
 	NewServerError func(*protocol.Answer) error
 }
 

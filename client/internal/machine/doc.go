@@ -13,6 +13,7 @@
 //   - call.go: the wait of a caller, and its result
 //   - effects.go: the work for the driver
 //   - errors.go: why calls fail (13.14)
+//   - warning.go: the count in place of many similar warnings (13.34)
 //   - timers.go: the time, and what is due
 //   - key_state.go: all that the client has for one key
 //   - list.go: a list that does not allocate

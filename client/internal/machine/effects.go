@@ -53,11 +53,10 @@ type (
 	// Log is a record for the logger.
 	Log struct {
 		Level slog.Level
+		Key   string // of the lock or the call that it concerns, or ""
 		Text  string
 		Attrs []any
 	}
-	// Remark is a Log that nothing else should wait for.
-	Remark Log
 )
 
 // Effects for the lifelines (SPEC.md 13.29). Only a machine with [Settings.HasLifelines] has them.

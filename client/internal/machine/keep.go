@@ -265,7 +265,7 @@ func (k *keep) answered(r *request, ans *answer) {
 		k.confirmed(r, ans)
 	case ans.Op == protocol.OpMoved:
 		k.failed.add(r.conn)
-		target, err := m.pool.follow(r.conn, string(ans.Addr))
+		target, err := m.pool.follow(r.conn, g.key, string(ans.Addr))
 		if err == nil {
 			k.target = target
 		}

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -76,5 +75,5 @@ func (m *Machine) WarnOfWait(key string, h *Holder) {
 	if m.keys.of[key].find(h.Token) != nil || h.By == m.settings.DefaultName {
 		text += "; the holder is this process"
 	}
-	m.emit(Remark{Level: slog.LevelWarn, Text: "stile: still waiting", Attrs: []any{"key", key, "holder", text}})
+	m.warn(key, "stile: still waiting", "key", key, "holder", text)
 }

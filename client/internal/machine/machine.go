@@ -54,6 +54,7 @@ type Machine struct {
 	deliveries  deliveries
 	outstanding int             // how many grants are
 	shortened   []time.Duration // the leases of which warnIfShortened has warned
+	warnings    []*similar
 	closing     closing
 }
 

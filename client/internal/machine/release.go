@@ -2,7 +2,6 @@ package machine
 
 import (
 	"errors"
-	"log/slog"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -192,7 +191,7 @@ func (d *delivery) reportFailedRelease() {
 	g := d.grant
 	switch {
 	case d.hasGoneOn && !g.isClaim():
-		m.log(slog.LevelWarn, "stile: a fast release has failed", "key", d.key, "reason", m.errorOf(d.failure))
+		m.warn(d.key, "stile: a fast release has failed", "key", d.key, "reason", m.errorOf(d.failure))
 		g.reportLoss(m.errorOf(d.failure))
 	case !d.isOwed && errors.Is(d.failure.Reason, ErrNotHeld):
 		g.reportLoss(m.errorOf(d.failure))

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 )
@@ -116,7 +115,7 @@ func (g *Grant) renewalFailed(failure *Failure) {
 		g.schedule()
 		return
 	}
-	m.emit(Remark{Level: slog.LevelWarn, Text: "stile: cannot renew the lease", Attrs: []any{"key", g.key, "reason", m.errorOf(failure)}})
+	m.warn(g.key, "stile: cannot renew the lease", "key", g.key, "reason", m.errorOf(failure))
 	if g.keeping.forbidden != nil && reason == g.keeping.forbidden {
 		g.restFromRenewal(ReconnectEvery) // until an operator changes the account
 		return

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"log/slog"
 	"slices"
 	"time"
 )
@@ -19,6 +18,6 @@ func (m *Machine) warnIfShortened(key string, asked, granted time.Duration, bega
 		return
 	}
 	m.shortened = append(m.shortened, asked)
-	m.log(slog.LevelWarn, "stile: the node has shortened the lease: check its unit, the node's max-lease and the account's limits",
+	m.warn(key, "stile: the node has shortened the lease: check its unit, the node's max-lease and the account's limits",
 		"key", key, "asked", asked, "granted", granted)
 }
