@@ -121,11 +121,11 @@ func (c *Client) handle(effect machine.Effect) {
 	case machine.Log:
 		c.cfg.logQueue.Add(e.Level, e.Key, e.Text, e.Attrs...)
 	case machine.Loss:
-		lockOf(e.Grant).report(Event{Kind: EventLoss, Err: e.Err})
+		lockOf(e.Grant).report(Event{Kind: EventLoss, Err: e.Err}, e.Waiter)
 	case machine.Hold:
-		lockOf(e.Grant).report(Event{Kind: EventHold, Duration: e.Duration})
+		lockOf(e.Grant).report(Event{Kind: EventHold, Duration: e.Duration}, nil)
 	case machine.Reconnect:
-		c.driver.Later(func() { c.tell(context.Background(), Event{Kind: EventReconnect, Addr: e.Addr, Duration: e.Duration}) })
+		c.driver.Later(nil, func() { c.tell(context.Background(), Event{Kind: EventReconnect, Addr: e.Addr, Duration: e.Duration}) })
 	default:
 		c.lifelines.Handle(effect)
 	}

@@ -49,8 +49,8 @@ type Event struct {
 // lock, so that a span finds its parent. It may have ended.
 //
 // The events of one lock come in order, others also at the same time. f runs in the caller's
-// goroutine or in one of the client's, so it must be quick, and must not wait for a server. A panic
-// in f goes to the [Logger].
+// goroutine or in one of its own. If f blocks, it delays that caller and the later events of that lock,
+// but no renewal, and no lock's context. A panic in f goes to the [Logger].
 func OnEvent(f func(ctx context.Context, e Event)) Option {
 	return func(c *config) { c.onEvent = f }
 }
@@ -109,14 +109,14 @@ func (l *Lock) observe(ctx context.Context) {
 }
 
 // report queues an event within a step. One goroutine at a time tells those of a lock, which keeps their order.
-func (l *Lock) report(e Event) {
+func (l *Lock) report(e Event, waiter any) {
 	e.Key = l.Key()
 	e.Token = l.Token()
 	events := &l.view.events
 	events.queue = append(events.queue, e)
 	if !events.isTelling {
 		events.isTelling = true
-		l.c.driver.Later(func() { l.c.tellAll(events) })
+		l.c.driver.Later(waiter, func() { l.c.tellAll(events) })
 	}
 }
 

@@ -12,7 +12,8 @@ type waiter struct {
 	call       machine.Call
 	done       chan struct{} // gets one value for each call
 	isFinished bool
-	next       *waiter // in afterwards
+	next       *waiter  // in afterwards
+	funcs      []func() // of [Driver.Later]
 }
 
 // Call runs start in a step, and waits until the machine has finished the call. If ctx ends before that, it
@@ -32,6 +33,10 @@ func (d *Driver) Call(ctx context.Context, start func(m *machine.Machine, call *
 	}
 	d.await(ctx, w)
 
+	for _, f := range w.funcs {
+		f()
+	}
+	w.funcs = nil
 	result := w.call.Result
 	w.call.Reset()
 	w.isFinished = false

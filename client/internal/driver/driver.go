@@ -28,7 +28,8 @@ type Driver struct {
 	start    time.Time // the machine's Start
 	waiters  sync.Pool
 
-	// mu guards the machine, the sockets and the fields below. Nobody reads or writes a connection under it.
+	// mu guards the machine, the sockets and the fields below. No code of the user's runs under it, and nobody
+	// reads or writes a connection.
 	mu      sync.Mutex
 	machine *machine.Machine
 	timer   *time.Timer
@@ -90,11 +91,42 @@ func (d *Driver) TimeOf(t machine.Time) time.Time {
 	return now.Add(t - machine.Start - now.Sub(d.start))
 }
 
-// Later has f run when the machine is unlocked. It is for [Settings.Handle].
-func (d *Driver) Later(f func()) { d.due.funcs = append(d.due.funcs, f) }
+// Later has f run when the machine is unlocked. It is for [Settings.Handle], and for the user's code, which may block.
+// So f runs in the caller that has caller as its [machine.Call.Waiter], before its call returns. If caller is nil,
+// f runs in the caller that has made this step, or else in a goroutine of its own.
+func (d *Driver) Later(caller any, f func()) {
+	w, isCaller := caller.(*waiter)
+	if isCaller {
+		w.funcs = append(w.funcs, f)
+		return
+	}
+	d.due.funcs = append(d.due.funcs, f)
+}
+
+// settleApart is settle for a step that no caller has made.
+func (d *Driver) settleApart() {
+	d.doEffects(false)
+	for _, f := range d.due.funcs {
+		d.spawn(f)
+	}
+	d.due.funcs = nil
+	d.tellIfIdle()
+}
+
+// unlockApart is Unlock for a step that no caller has made.
+func (d *Driver) unlockApart() {
+	d.settleApart()
+	d.unlock().wake()
+}
 
 // settle does the effects of a step. With mayWrite, it may return a socket whose writer the caller has become.
 func (d *Driver) settle(mayWrite bool) (own *socket) {
+	own = d.doEffects(mayWrite)
+	d.tellIfIdle()
+	return own
+}
+
+func (d *Driver) doEffects(mayWrite bool) (own *socket) {
 	effects := d.machine.Settle()
 	for _, effect := range effects {
 		switch e := effect.(type) {
@@ -121,7 +153,6 @@ func (d *Driver) settle(mayWrite bool) (own *socket) {
 	}
 	clear(effects)
 	d.setTimer()
-	d.tellIfIdle()
 	return own
 }
 
@@ -148,16 +179,6 @@ func (a afterwards) isEmpty() bool { return a.first == nil && a.funcs == nil }
 
 func (a afterwards) run() {
 	a.wake()
-	a.runFuncs()
-}
-
-// runAfterRead lets the hook hear of a loss before the release that has shown it returns.
-func (a afterwards) runAfterRead() {
-	a.runFuncs()
-	a.wake()
-}
-
-func (a afterwards) runFuncs() {
 	for _, f := range a.funcs {
 		f()
 	}
@@ -189,7 +210,7 @@ func (d *Driver) setTimer() {
 func (d *Driver) onTimer() {
 	d.Lock()
 	d.timerAt = machine.Never
-	d.Unlock()
+	d.unlockApart()
 }
 
 // spawn runs f in a goroutine that [Driver.Idle] waits for.
@@ -199,7 +220,7 @@ func (d *Driver) spawn(f func()) {
 		f()
 		d.Lock()
 		d.goroutines--
-		d.Unlock()
+		d.unlockApart()
 	}()
 }
 

@@ -111,7 +111,7 @@ func (s *socket) readFor(w *waiter) {
 		if isNeeded || hasPending {
 			l.recall()
 		}
-		s.d.unlock().runAfterRead()
+		s.d.unlock().wake()
 		return
 	}
 }

@@ -55,7 +55,7 @@ func (s *socket) prepare() {
 	d.spawn(func() {
 		plan, err := d.settings.Planner.Plan(s.ctx, s.conn.Address(), s.conn.IsListed())
 		d.Lock()
-		defer d.Unlock()
+		defer d.unlockApart()
 		if err != nil {
 			s.conn.Closed(err)
 			return
@@ -69,26 +69,32 @@ func (s *socket) dial() {
 		ctx, cancel := context.WithCancel(s.ctx)
 		defer cancel()
 		nc, err := transport.Dial(ctx, s.d.settings.Dial, s.conn.Plan(), s.conn.Target())
-		if s.opened(nc, err) {
+		switch {
+		case err != nil:
+			s.fail(err)
+		case s.opened(nc):
 			s.readAll()
+		default:
+			transport.Reset(nc)
 		}
 	})
 }
 
-// opened reports whether the connection is to be read.
-func (s *socket) opened(nc net.Conn, err error) bool {
+func (s *socket) fail(err error) {
 	s.d.Lock()
-	defer s.d.Unlock()
-	if err != nil {
-		s.conn.Closed(err)
-		return false
-	}
+	defer s.d.unlockApart()
+	s.conn.Closed(err)
+}
+
+// opened reports whether the connection is still wanted.
+func (s *socket) opened(nc net.Conn) bool {
 	peer := ""
 	if nc.RemoteAddr() != nil {
 		peer = nc.RemoteAddr().String()
 	}
+	s.d.Lock()
+	defer s.d.unlockApart()
 	if !s.conn.Opened(peer, transport.IsSecure(nc)) {
-		transport.Reset(nc)
 		return false
 	}
 	s.nc = nc
@@ -100,9 +106,12 @@ func (s *socket) opened(nc net.Conn, err error) bool {
 // reset also ends a dial, a read or a write that blocks.
 func (s *socket) reset() {
 	s.cancel()
-	if s.nc != nil {
+	switch {
+	case s.isTCP:
 		transport.Reset(s.nc)
 		s.loan.recall()
+	case s.nc != nil:
+		s.d.spawn(func() { transport.Reset(s.nc) }) // the methods of a user's connection may block
 	}
 }
 
@@ -110,7 +119,7 @@ func (s *socket) readAll() {
 	for {
 		err := s.read()
 		isLent := s.loan.offer(s)
-		s.d.unlock().runAfterRead()
+		s.d.unlock().wake()
 		if err != nil || s.ctx.Err() != nil {
 			return
 		}
@@ -136,7 +145,7 @@ func (s *socket) read() error {
 	default:
 		s.conn.Closed(err)
 	}
-	d.settle(false)
+	d.settleApart()
 	d.hasManyCallers = d.due.finished > 1
 	return err
 }
@@ -211,12 +220,12 @@ func (s *socket) writeAll() {
 		for s.conn.Unwritten() > 0 {
 			s.awaitOtherCallers()
 			s.write() // nothing is left, because the step had no input
-			s.d.Unlock()
+			s.d.unlockApart()
 			s.d.Lock()
 		}
 		isClosing := s.isClosing
 		s.hasWriter = isClosing
-		s.d.Unlock()
+		s.d.unlockApart()
 		if isClosing {
 			s.endOutput()
 			return
@@ -239,7 +248,5 @@ func (s *socket) endOutput() {
 	if canHalfClose && nc.CloseWrite() == nil {
 		return
 	}
-	s.d.Lock()
-	defer s.d.Unlock()
-	s.conn.Closed(machine.ErrClosed)
+	s.fail(machine.ErrClosed)
 }

@@ -39,6 +39,8 @@ type (
 	Loss struct {
 		Grant *Grant
 		Err   error
+		// Waiter is that of a call which waits for the release, and has not finished. It may be nil.
+		Waiter any
 	}
 	// Hold tells the hook that an observed lock has ended.
 	Hold struct {

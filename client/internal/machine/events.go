@@ -22,15 +22,15 @@ func (g *Grant) reportEnd() {
 		return
 	}
 	if g.state == grantLost && g.cause != ErrClosed {
-		g.reportLoss(g.cause)
+		g.reportLoss(g.cause, nil)
 	}
 	g.events.hasHold = true
 	g.m.emit(Hold{Grant: g, Duration: g.m.now - g.grantedAt})
 }
 
-func (g *Grant) reportLoss(err error) {
+func (g *Grant) reportLoss(err error, waiter any) {
 	if g.events.isObserved && !g.events.hasLoss {
 		g.events.hasLoss = true
-		g.m.emit(Loss{Grant: g, Err: err})
+		g.m.emit(Loss{Grant: g, Err: err, Waiter: waiter})
 	}
 }

@@ -51,6 +51,7 @@ func (m *Machine) ReleaseAll(call *Call, all []*Grant, mayBeFast bool) {
 	oneEnded := r.oneEnded
 	for i, g := range all {
 		r.each[i].then = oneEnded
+		r.each[i].Waiter = call.Waiter
 		m.Release(&r.each[i], g, mayBeFast)
 	}
 }
@@ -189,11 +190,15 @@ func (g *Grant) released(reason error) error {
 func (d *delivery) reportFailedRelease() {
 	m := d.m
 	g := d.grant
+	var waiter any
+	if d.callers.len > 0 {
+		waiter = d.callers.head.item.Waiter
+	}
 	switch {
 	case d.hasGoneOn && !g.isClaim():
 		m.warn(d.key, "stile: a fast release has failed", "key", d.key, "reason", m.errorOf(d.failure))
-		g.reportLoss(m.errorOf(d.failure))
+		g.reportLoss(m.errorOf(d.failure), waiter)
 	case !d.isOwed && errors.Is(d.failure.Reason, ErrNotHeld):
-		g.reportLoss(m.errorOf(d.failure))
+		g.reportLoss(m.errorOf(d.failure), waiter)
 	}
 }
