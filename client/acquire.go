@@ -50,8 +50,22 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		return nil, notDone("acquire", key, err)
 	}
 	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Acquire(call, key, &p.Options) })
+	if result.Err == nil && ctx.Err() != nil {
+		return nil, c.giveBack(ctx, result.Grant)
+	}
 	c.awaitLogOfSearch(result.Err, key)
 	return lockOf(result.Grant), result.Err
+}
+
+// giveBack fails an acquire whose context has ended. A caller that reads its own answer learns of that end only
+// after the grant, which may have come later.
+func (c *Client) giveBack(ctx context.Context, grants ...*machine.Grant) error {
+	c.step(func(m *machine.Machine) {
+		for _, g := range grants {
+			m.Discard(g)
+		}
+	})
+	return &Error{Op: "acquire", Key: grants[0].Key(), Outcome: MayHaveHappened, Err: contextError(ctx)}
 }
 
 func checkKey(key string) error {

@@ -66,6 +66,9 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Lock
 		return nil, notDone("acquire", keys[0], err)
 	}
 	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.AcquireAll(call, keys, &p.Options) })
+	if result.Err == nil && ctx.Err() != nil {
+		return nil, c.giveBack(ctx, result.Grants...)
+	}
 	c.awaitLogOfSearch(result.Err, keys...)
 	if result.Err != nil {
 		return nil, result.Err
