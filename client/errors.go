@@ -18,44 +18,45 @@ import (
 // [errors.ErrUnsupported], or the error of the context.
 var (
 	// ErrTimeout: the key was not granted within the limit on waiting.
-	ErrTimeout = machine.ErrTimeout
+	ErrTimeout error = machine.Reason("not granted within the limit on waiting")
 
 	// ErrBusy matches an [ErrTimeout] for a key that others hold or wait for. It does not
 	// match if no server has answered in time, which says nothing about the key.
 	ErrBusy = errors.New("the key is busy")
 
 	// ErrNotHeld: the server knows no such grant, or its lease has ended.
-	ErrNotHeld = machine.ErrNotHeld
+	ErrNotHeld error = machine.Reason("not held")
 
 	// ErrLeaseLost: the lease ended, or may have ended, while the lock was
 	// held. An error that wraps it matches ErrNotHeld too.
-	ErrLeaseLost = machine.ErrLeaseLost
+	ErrLeaseLost error = machine.NotHeld("lease lost")
 
 	// ErrAlreadyResumed: another caller has the lock by [Client.Resume]. An error
 	// that wraps it matches ErrNotHeld too.
-	ErrAlreadyResumed = machine.ErrAlreadyResumed
+	ErrAlreadyResumed error = machine.NotHeld("already resumed: another caller has this lock, probably because its job was delivered twice; " +
+		"try again later, in case that caller has died")
 
 	// ErrNotRecorded: the job of [Client.RunOnce] is done, but no server has confirmed
 	// its record, so another machine may repeat it. The error also wraps the reason.
 	ErrNotRecorded = errors.New("the job ran, but that is not recorded")
 
 	// ErrReleased is the cause of a lock's context after its release.
-	ErrReleased = machine.ErrReleased
+	ErrReleased error = machine.Reason("released")
 
 	// ErrDetached is the cause of a lock's context after [Lock.Detach].
-	ErrDetached = machine.ErrDetached
+	ErrDetached error = machine.Reason("detached")
 
 	// ErrNoConnection: no server could be reached. The message lists every
 	// address with its reason.
-	ErrNoConnection = machine.ErrNoConnection
+	ErrNoConnection error = machine.Reason("no connection to any server")
 
 	// ErrNoActive: servers answered, but none of them serves at the moment
 	// or knows one that does. The message lists every address with its reason.
-	ErrNoActive = machine.ErrNoActive
+	ErrNoActive error = machine.Reason("no active server known")
 
 	// ErrUndelivered: no server confirmed the release within five seconds.
 	// It may have happened; if not, the lease ends the lock.
-	ErrUndelivered = machine.ErrUndelivered
+	ErrUndelivered error = machine.Reason("not confirmed by any server within 5 seconds")
 
 	// ErrForbidden matches the [*ServerError] for a key or a request that the client's
 	// account may not use.
@@ -66,16 +67,16 @@ var (
 	ErrOverQuota = errors.New("over the account's quota")
 
 	// ErrClosed: the client was closed.
-	ErrClosed = machine.ErrClosed
+	ErrClosed error = machine.Reason("client is closed")
 
 	// ErrBadKey: the key is one that the protocol cannot carry.
 	ErrBadKey = errors.New("bad key: a key is 1 to 255 bytes, each above 0x20 and not 0x7F, and not the single byte \"?\"; KeyOf makes one from any text")
 
 	// ErrTooManyCalls: 100,000 calls of this client are waiting already.
-	ErrTooManyCalls = machine.ErrTooManyCalls
+	ErrTooManyCalls error = machine.Reason("100,000 calls are waiting in this client, which is its limit: make fewer at once")
 
 	// ErrInvalid: an argument or an option is outside what is allowed.
-	ErrInvalid = machine.ErrInvalid
+	ErrInvalid error = machine.Reason("invalid argument")
 )
 
 // Outcome tells what became of a request. See [OutcomeOf].
@@ -156,9 +157,6 @@ type Error struct {
 	By      string
 	HeldFor time.Duration
 	Waiting int
-
-	// lostLease is in the message and not in Err, which programs may compare with ErrLeaseLost.
-	lostLease time.Duration
 }
 
 // AddrError is one server's part in an [Error].
@@ -183,8 +181,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(": ")
 	b.WriteString(e.Err.Error())
-	if e.lostLease > 0 {
-		fmt.Fprintf(&b, " (the lease was %v)", e.lostLease)
+	lease := e.lostLease()
+	if lease > 0 {
+		fmt.Fprintf(&b, " (the lease was %v)", lease)
 	}
 	if e.Held {
 		b.WriteString(": " + protocol.Holding{By: e.By, HeldFor: e.HeldFor, Waiting: e.Waiting}.String())
@@ -248,7 +247,7 @@ func newServerError(a *protocol.Answer) error {
 
 func newError(f *machine.Failure) error {
 	e := &Error{Op: f.Op, Key: f.Key, Outcome: Outcome(f.Outcome), Err: f.Reason, Unserved: f.Unserved, Addrs: addrErrorsOf(f.Addrs)}
-	e.lostLease = f.LostLease
+	e.setLostLease(f.LostLease)
 	if f.Holding != nil {
 		e.Held = true
 		e.By = f.Holding.By

@@ -87,7 +87,9 @@ func (o *once) keepForThePeriod(l *Lock, left time.Duration) error {
 
 // notRecorded adds [ErrNotRecorded] to the error of a keep or a release.
 func (o *once) notRecorded(err error) error {
-	e := *err.(*Error)
+	original := err.(*Error)
+	e := *original
+	e.setLostLease(original.lostLease())
 	e.Op, e.Err = "once", fmt.Errorf("%w: %w", ErrNotRecorded, e.Err)
 	return &e
 }

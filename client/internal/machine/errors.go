@@ -11,21 +11,22 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// The reasons for which the machine fails a call. Package client exports and explains them.
+// The reasons for which the machine fails a call. Package client exports and explains them. It repeats their texts,
+// so that its documentation shows them, and equal texts make equal errors.
 var (
-	ErrTimeout        = errors.New("not granted within the limit on waiting")
-	ErrNotHeld        = errors.New("not held")
-	ErrLeaseLost      = error(&notHeld{"lease lost"})
-	ErrAlreadyResumed = error(&notHeld{"already resumed: another caller has this lock, probably because its job was delivered twice; " +
-		"try again later, in case that caller has died"})
-	ErrReleased     = errors.New("released")
-	ErrDetached     = errors.New("detached")
-	ErrNoConnection = errors.New("no connection to any server")
-	ErrNoActive     = errors.New("no active server known")
-	ErrUndelivered  = errors.New("not confirmed by any server within 5 seconds")
-	ErrClosed       = errors.New("client is closed")
-	ErrTooManyCalls = errors.New("100,000 calls are waiting in this client, which is its limit: make fewer at once")
-	ErrInvalid      = errors.New("invalid argument")
+	ErrTimeout        = error(Reason("not granted within the limit on waiting"))
+	ErrNotHeld        = error(Reason("not held"))
+	ErrLeaseLost      = error(NotHeld("lease lost"))
+	ErrAlreadyResumed = error(NotHeld("already resumed: another caller has this lock, probably because its job was delivered twice; " +
+		"try again later, in case that caller has died"))
+	ErrReleased     = error(Reason("released"))
+	ErrDetached     = error(Reason("detached"))
+	ErrNoConnection = error(Reason("no connection to any server"))
+	ErrNoActive     = error(Reason("no active server known"))
+	ErrUndelivered  = error(Reason("not confirmed by any server within 5 seconds"))
+	ErrClosed       = error(Reason("client is closed"))
+	ErrTooManyCalls = error(Reason("100,000 calls are waiting in this client, which is its limit: make fewer at once"))
+	ErrInvalid      = error(Reason("invalid argument"))
 )
 
 // ErrNoValuesYet is the only lack of a profile that may pass (SPEC.md 13.20).
@@ -40,11 +41,18 @@ var (
 
 var errSpeaksHTTP = errors.New("reset: the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default")
 
-// notHeld is a kind of ErrNotHeld.
-type notHeld struct{ text string }
+// Reason is an error that is nothing but its text.
+type Reason string
 
-func (e *notHeld) Error() string      { return e.text }
-func (*notHeld) Is(target error) bool { return target == ErrNotHeld }
+func (r Reason) Error() string { return string(r) }
+
+// NotHeld is a kind of ErrNotHeld.
+type NotHeld string
+
+func (e NotHeld) Error() string { return string(e) }
+
+// Is matches ErrNotHeld.
+func (NotHeld) Is(target error) bool { return target == ErrNotHeld }
 
 // Outcome tells what became of a request (SPEC.md 13.14).
 type Outcome uint8
