@@ -118,7 +118,8 @@ func (r *run) Unlock(ctx context.Context) error {
 	// gocron ends ctx at a shutdown, and after the last run of a job.
 	ctx = context.WithoutCancel(ctx)
 	if cause := context.Cause(r.lock.Context()); cause != nil {
-		slog.Warn("stilecron: lock lost while the job ran", "key", r.lock.Key(), "reason", cause)
+		// The release comes first, because the log may block (SPEC.md 13.34).
+		defer slog.Warn("stilecron: lock lost while the job ran", "key", r.lock.Key(), "reason", cause)
 	}
 	if rest := time.Until(r.lockedUntil); rest >= time.Millisecond {
 		return r.keep(ctx)
