@@ -65,7 +65,7 @@ case $tier in slow | all | "$certify")
   done
   # Built here, the releases take no processor from tests that depend on time.
   if [ "$tier" != "$certify" ]; then
-    for release in 7eae1296 3ac54846 27520dbd aa8c2a8 37bce33; do .ci/released $release >/dev/null; done
+    for release in $(.ci/released --sample); do .ci/released "$release" >/dev/null; done
   fi
   ;;
 esac

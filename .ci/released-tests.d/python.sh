@@ -13,7 +13,7 @@ released_python() {
     quiet "$tool/bin/pip" install --no-deps --no-build-isolation --target "$lib" "$root/client/python"
   fi
   while read -r commits test _; do
-    [[ ,$commits, == *,$release,* ]] || continue
+    [[ $commits == all || ,$commits, == *,$release,* ]] || continue
     if [[ $test == *::* ]]; then options+=(--deselect "tests/$test"); else options+=(--ignore "tests/$test"); fi
   done <"$root/.ci/released-tests.d/python.txt"
   (

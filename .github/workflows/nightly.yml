@@ -113,6 +113,10 @@ jobs:
           toolchain: "1.95.0"
       - run: make test-deps
       - run: make released-tests
+      # The checks of each change build only a sample of the releases.
+      - run: make installs test-slow
+        env:
+          ALL_RELEASES: "true"
   # The Python client relies on private parts of CPython, Django and SQLAlchemy.
   python-versions:
     runs-on: ubuntu-latest

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/releases"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -209,7 +210,7 @@ func TestForwardingToTheThirdRelease(t *testing.T) {
 // During a rolling upgrade behind one address, each release forwards to the other.
 func TestForwardingBetweenTheLastReleaseAndThisOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{fourthRelease, lastRelease} {
+	for _, release := range releases.Sample(fourthRelease) {
 		for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
 			t.Run(release+"/"+name, func(t *testing.T) {
 				t.Parallel()

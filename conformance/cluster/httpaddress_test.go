@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/releases"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -169,7 +170,7 @@ func TestOnlyNodesTellAddressesWithoutAClusterSecret(t *testing.T) {
 // A released node answers the ping with the caller's address like any other.
 func TestHTTPThroughAStandbyOfAReleasedNode(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{thirdRelease, fourthRelease, lastRelease} {
+	for _, release := range releases.Sample(thirdRelease) {
 		audit := filepath.Join(t.TempDir(), "audit")
 		c := newCluster(t, 2, false, "--audit-log", audit, longTimeout)
 		c.Node(1).Binary = released(t, release, "stiled")

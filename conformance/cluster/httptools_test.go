@@ -15,6 +15,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/need"
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // printed runs a program in an empty directory, and returns what it has printed.
@@ -114,7 +115,7 @@ func TestHTTPExamples(t *testing.T) {
 	for language := range recipeFiles {
 		running.Go(prepare(page, language, "orders/42", steps))
 		// Programs have copied the recipes of the releases.
-		for _, release := range []string{thirdRelease, fourthRelease, lastRelease} {
+		for _, release := range releases.Sample(thirdRelease) {
 			oldPage := filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md")
 			running.Go(prepare(oldPage, language, "orders/"+release, steps))
 		}

@@ -55,7 +55,7 @@ func (c *cluster) restartAlone() {
 }
 
 // The first node restarts with a late network. It gets the locks of an active peer, even if the first node itself runs
-// the last release, and those of a standby.
+// a release that can't merge, and those of a standby.
 func TestEmptyFirstNodeMerges(t *testing.T) {
 	t.Parallel()
 	const locks = 1000
@@ -67,7 +67,7 @@ func TestEmptyFirstNodeMerges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 2, true, "--replication=sync")
 			if tt.oldFirst {
-				c.Node(1).Binary = released(t, lastRelease, "stiled")
+				c.Node(1).Binary = released(t, fourthRelease, "stiled")
 			}
 			ok(t, c.StartAll())
 			c.settled(1)
@@ -88,11 +88,11 @@ func TestEmptyFirstNodeMerges(t *testing.T) {
 	}
 }
 
-// A standby of the last release can't offer its table, so no client waits for that.
+// A standby of an old release can't offer its table, so no client waits for that.
 func TestOldStandbyIsNotMerged(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2, true)
-	c.Node(2).Binary = released(t, lastRelease, "stiled")
+	c.Node(2).Binary = released(t, fourthRelease, "stiled")
 	ok(t, c.StartAll())
 	c.settled(1)
 	c.Node(2).Pause()

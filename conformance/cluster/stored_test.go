@@ -17,34 +17,42 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
-// stored has the state directories in testdata/stored; the README there says how they were made.
-var stored = []struct {
+// storedDirectory is a state directory in testdata/stored; the README there says how it was made.
+type storedDirectory struct {
 	name        string
 	nodes       int
 	first, last uint64 // tokens; without a first one there is no table
-}{
-	{"37bce33-lone", 1, 0, 268587330578677761},
-	{"aa8c2a8-lone", 1, 0, 268587334675464193},
-	{"aa8c2a8-quorum", 1, 268587334745456641, 268587334745456654},
-	{"aa8c2a8-quorum-snapshot", 1, 268587352046698497, 268587352046698570},
-	{"aa8c2a8-quorum-three", 3, 268587377658167297, 268587377658167310},
-	{"version2-quorum", 1, 268587352046698497, 268587352046698570},
-	{"version3-quorum", 1, 268587352046698497, 268587352046698570},
-	{"version4-quorum", 1, 268587352046698497, 268587352046698570},
-	{"27520dbd-lone", 1, 0, 268818223695134739},
-	{"27520dbd-priority-three", 3, 0, 268818253809451027},
-	{"27520dbd-quorum", 1, 268818287911763969, 268818287911763987},
-	{"27520dbd-quorum-three", 3, 268818318002225153, 268818318002225171},
-	{"3ac54846-lone", 1, 0, 269683573568307202},
-	{"3ac54846-priority-three", 3, 0, 269683582241341442},
-	{"3ac54846-quorum", 1, 269683590895763457, 269683590895763478},
-	{"3ac54846-quorum-three", 3, 269683603599261697, 269683603599261718},
-	{"7eae1296-lone", 1, 0, 270092166840451073},
-	{"7eae1296-priority-three", 3, 0, 270092175219097601},
-	{"7eae1296-quorum", 1, 270092179537920001, 270092179537920022},
-	{"7eae1296-quorum-three", 3, 270092183899209729, 270092183899209750},
+}
+
+func storedDirectories(t *testing.T) []storedDirectory {
+	t.Helper()
+	text, err := os.ReadFile("testdata/stored/tokens.txt")
+	ok(t, err)
+	var all []storedDirectory
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		var s storedDirectory
+		_, err := fmt.Sscanln(line, &s.name, &s.nodes, &s.first, &s.last)
+		ok(t, err)
+		all = append(all, s)
+	}
+	for _, commit := range releases.Since(firstRelease) {
+		if !slices.ContainsFunc(all, func(s storedDirectory) bool { return s.name == commit+"-lone" }) {
+			t.Errorf("tokens.txt lacks the directories of release %s", commit)
+		}
+	}
+	return all
+}
+
+// hasTableSince reports whether the directory has a table that the release, or a later one, has written.
+func (s storedDirectory) hasTableSince(release string) bool {
+	commit, _, _ := strings.Cut(s.name, "-")
+	return s.first != 0 && slices.Contains(releases.Since(release), commit)
 }
 
 // storedSince3 is what the directories have in addition from cluster version 3 on.
@@ -62,7 +70,7 @@ func storedWithAccounts(first uint64) map[string]string {
 // brokenOffset is the distance from the first token to that of the key "broken".
 const brokenOffset = 20
 
-// storedWithMarks returns what the directories of 3ac54846 and 7eae1296 have in addition: the keys of markGrants.
+// storedWithMarks returns what the directories of 3ac54846 and later releases have in addition: the keys of markGrants.
 func storedWithMarks(first uint64) map[string]string {
 	return map[string]string{
 		"tied":   fmt.Sprint(first + 18),
@@ -149,7 +157,7 @@ func withoutPeers(t *testing.T, program string, flags ...string) *cluster {
 // What a release stored opens whole, and again after this one has written to it.
 func TestUpgradeStored(t *testing.T) {
 	t.Parallel()
-	for _, s := range stored {
+	for _, s := range storedDirectories(t) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			var flags []string
@@ -160,11 +168,11 @@ func TestUpgradeStored(t *testing.T) {
 			if s.name == "version3-quorum" || s.name == "version4-quorum" {
 				maps.Copy(want, storedSince3)
 			}
-			marks := strings.HasPrefix(s.name, "3ac54846-quorum") || strings.HasPrefix(s.name, "7eae1296-quorum")
+			marks := s.hasTableSince(fourthRelease)
 			if marks {
 				maps.Copy(want, storedWithMarks(s.first))
 			}
-			accounts := marks || strings.HasPrefix(s.name, "27520dbd-quorum")
+			accounts := s.hasTableSince(thirdRelease)
 			if accounts {
 				maps.Copy(want, storedWithAccounts(s.first))
 				file := accountsFile(t, "billing: {secret-file: billing, keys: billing/}", "billing", "node")

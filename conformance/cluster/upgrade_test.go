@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -19,20 +18,19 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
-// The released commits, and the cluster version of this one.
+// The releases that single tests need, and the cluster version of this one.
 const (
 	firstRelease  = "37bce33"
 	secondRelease = "aa8c2a8"
 	thirdRelease  = "27520dbd"
 	fourthRelease = "3ac54846"
-	lastRelease   = "7eae1296"
 	newest        = 4
 )
 
-// versionOf has the cluster version of each release from which a cluster is upgraded node by node.
-var versionOf = map[string]int{secondRelease: 1, thirdRelease: 3, fourthRelease: 4, lastRelease: 4}
+var lastRelease = releases.Latest()
 
 // released returns the path of a program of a released commit.
 func released(t *testing.T, commit, program string) string {
@@ -44,6 +42,18 @@ func released(t *testing.T, commit, program string) string {
 		t.Fatalf("release %s can't be built: %v", commit, err)
 	}
 	return filepath.Join(strings.TrimSpace(string(dir)), "bin", program)
+}
+
+// The scripts and the Go tests choose the same releases.
+func TestScriptsReadTheSameReleases(t *testing.T) {
+	t.Parallel()
+	for option, want := range map[string][]string{"--list": releases.Since(thirdRelease), "--sample": releases.Sample(thirdRelease)} {
+		out, err := exec.CommandContext(t.Context(), "../../.ci/released", option, thirdRelease).Output()
+		ok(t, err)
+		if !slices.Equal(strings.Fields(string(out)), want) {
+			t.Errorf(".ci/released %s prints %q, want %q", option, out, want)
+		}
+	}
 }
 
 // get returns the status and the body of an answer of the admin server.
@@ -98,7 +108,7 @@ func (c *cluster) atVersion(want int, release string) {
 		until(c.t, fmt.Sprintf("node %d is at version %d, and names the releases of its peers", n.ID, want), func() bool {
 			v := c.versions(n.ID)
 			for _, p := range v.Cluster.Peers {
-				if old := c.Node(p.ID+1).Binary != stiled; p.Speaks == 0 || p.Release == "" || old && (p.Release != release || p.Speaks != versionOf[release]) {
+				if old := c.Node(p.ID+1).Binary != stiled; p.Speaks == 0 || p.Release == "" || old && (p.Release != release || p.Speaks != releases.ClusterVersion(release)) {
 					return false
 				}
 			}
@@ -122,8 +132,8 @@ func oldCluster(t *testing.T, release, mode string) *cluster {
 	}
 	ok(t, c.StartAll())
 	c.settled(1)
-	if versionOf[release] > 1 {
-		until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == versionOf[release] })
+	if releases.ClusterVersion(release) > 1 {
+		until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == releases.ClusterVersion(release) })
 	}
 	return c
 }
@@ -132,7 +142,7 @@ func oldCluster(t *testing.T, release, mode string) *cluster {
 // call fails, no lock is lost, and the queue keeps its order.
 func TestUpgradeRolling(t *testing.T) {
 	t.Parallel()
-	for _, release := range slices.Sorted(maps.Keys(versionOf)) {
+	for _, release := range releases.Sample(secondRelease) {
 		for _, mode := range []string{"async", "sync", "quorum"} {
 			for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
 				t.Run(fmt.Sprint(release, "/", mode, order), func(t *testing.T) {
@@ -151,7 +161,7 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 	share, err := c.client().Acquire(t.Context(), "share", client.Share(2), client.Lease(time.Hour))
 	ok(t, err)
 	valued := map[string]string{}
-	if versionOf[release] >= 3 {
+	if releases.ClusterVersion(release) >= 3 {
 		conn := c.dial(1)
 		_, token, _ := rig.Granted(ask(t, conn, "A valued 0 3600 =here"))
 		_, record, _ := rig.Granted(ask(t, conn, "A record 0 3600"))
@@ -159,7 +169,7 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 		valued = map[string]string{"valued": fmt.Sprint(token, " =here"), "record": fmt.Sprint(record, " =done record")}
 	}
 	var broken uint64
-	if versionOf[release] >= 4 {
+	if releases.ClusterVersion(release) >= 4 {
 		broken = c.markGrants()
 	}
 	line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
@@ -167,13 +177,13 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 
 	c.replace(order[0], stiled)
 	c.replace(order[1], stiled)
-	c.atVersion(versionOf[release], release)
+	c.atVersion(releases.ClusterVersion(release), release)
 	c.replace(order[0], old)
 	c.replace(order[2], stiled)
-	c.atVersion(versionOf[release], release)
+	c.atVersion(releases.ClusterVersion(release), release)
 	c.replace(order[0], stiled)
 	c.atVersion(newest, release)
-	if versionOf[release] == newest {
+	if releases.ClusterVersion(release) == newest {
 		// The version has not risen, so the way back stays open after the last node.
 		c.replace(order[1], old)
 		c.atVersion(newest, release)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // userPages returns the pages that are written for users, with their blocks of code.
@@ -27,7 +29,7 @@ func releasedPages(t *testing.T, release string) []string {
 
 // Released programs, alerts and packages link to these pages.
 func TestReleasedPagesRemain(t *testing.T) {
-	for _, release := range []string{"27520dbd", "3ac54846", "7eae1296"} {
+	for _, release := range releases.Since("27520dbd") {
 		for _, page := range releasedPages(t, release) {
 			_, err := os.Stat("../../" + page)
 			if err != nil {

@@ -1,15 +1,20 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // released returns a file of a released commit.
@@ -37,9 +42,11 @@ func TestReleasedDeployments(t *testing.T) {
 		}
 	}
 	t.Run("today's Kubernetes", func(t *testing.T) { kubernetes(t, read(t, "kubernetes/stile.yaml")) })
-	for _, at := range []string{
-		"37bce33:packaging/", "aa8c2a8:server/deploy/", "27520dbd:server/deploy/", "3ac54846:server/deploy/", "7eae1296:server/deploy/",
-	} {
+	places := []string{"37bce33:packaging/"}
+	for _, release := range releases.Since("aa8c2a8") {
+		places = append(places, release+":server/deploy/")
+	}
+	for _, at := range places {
 		t.Run(at+"kubernetes", func(t *testing.T) { kubernetes(t, released(t, at+"kubernetes/stile.yaml")) })
 		t.Run(at+"docker", func(t *testing.T) {
 			var compose struct {
@@ -52,7 +59,9 @@ func TestReleasedDeployments(t *testing.T) {
 			for name, value := range compose.Services["stile2"].Environment {
 				env[name] = fmt.Sprint(value)
 			}
-			if c := settings(t, nil, env, strings.NewReplacer("/run/secrets", dir)); c.Self != 1 || c.StartupTimeout != 10*time.Second {
+			c := settings(t, nil, env, strings.NewReplacer("/run/secrets", dir))
+			timeout := cmp.Or(env["STILE_STARTUP_TIMEOUT"], env["STILE_BOOT_GRACE"])
+			if c.Self != 1 || c.StartupTimeout.String() != timeout {
 				t.Errorf("%+v", c)
 			}
 		})
@@ -72,9 +81,31 @@ func TestReleasedDeployments(t *testing.T) {
 
 // The chart's schema refuses an unknown value, and users keep copies of a release's values.
 func TestReleasedChartValues(t *testing.T) {
-	for _, release := range []string{"3ac54846", "7eae1296"} {
+	for _, release := range releases.Since("3ac54846") {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"values.yaml": released(t, release+":server/deploy/helm/stile/values.yaml")})
 		output(t, "helm", "template", "stile", chartDir, "--kube-version=1.30.0", "--values="+filepath.Join(dir, "values.yaml"))
+	}
+}
+
+// The tests of server/admin read no git history, so they have a list of what the alerts and dashboards select.
+func TestReleasedSelectorsAreListed(t *testing.T) {
+	const list = "admin/testdata/released-selectors.txt"
+	// Prometheus adds the label job, so the list need not have it.
+	job := regexp.MustCompile(`\{job=~?"[^"]*"\}|job=~?"[^"]*", ?`)
+	plain := func(text string) string { return job.ReplaceAllString(strings.ReplaceAll(text, `\"`, `"`), "") }
+	listed := strings.Split(plain(read(t, "../"+list)), "\n")
+	selector := regexp.MustCompile(`(?:by \([\w, ]+\) \((?:\w+\()?)?stile_\w+(?:\{[^}]*\})?`)
+	for _, release := range releases.Since("aa8c2a8") {
+		queries := released(t, release+":server/deploy/prometheus/alerts.yaml") + released(t, release+":server/deploy/grafana/stile.json")
+		selectors := selector.FindAllString(plain(queries), -1)
+		if len(selectors) == 0 {
+			t.Errorf("release %s seems to select no metric", release)
+		}
+		for _, s := range selectors {
+			if !slices.Contains(listed, s) {
+				t.Errorf("release %s has a further selector. Add this line to server/%s:\n%s", release, list, s)
+			}
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/releases"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
@@ -46,24 +47,28 @@ func TestChangedScenariosHaveANewVersion(t *testing.T) {
 	}
 }
 
-// The certificates in testdata were made by the released programs.
+// The certificates in testdata were made by the released programs, which conformance/releases/record.py runs.
 func TestCertificatesOfOtherSuites(t *testing.T) {
-	for _, c := range []struct {
+	type verification struct {
 		file, old, new string
 		code           int
 		says           string
-	}{
+	}
+	cases := []verification{
 		{"37bce33", "", "", 1, "earlier suite 1.0.0.\nIt certifies no profile"},
 		{"37bce33", "1.0.0", "99.0.0", 2, "from a newer suite"},
 		{"37bce33", "1.0.0", suite.CurrentVersion(), 1, "invalid: "},
 		{"37bce33", "1.0.0", "one", 2, "unknown suite"},
 		{"37bce33", "sha256:", "sha256:0", 2, "from an older suite"},
 		{"aa8c2a8", "", "", 0, "earlier suite 1.0.0.\nprofiles: core"},
-		{"7eae1296-basic", "", "", 0, "Safety was NOT checked"},
-		{"7eae1296-client", "", "", 0, "Safety was NOT checked"},
 		{"7eae1296-client", `"name": "hello"`, `"name": "safe"`, 1, "invalid: "},
 		{"7eae1296-client", `"C-10.2-hello-first"`, `"C-13.31-held"`, 1, "C-13.31-held: there is no such scenario"},
-	} {
+	}
+	for _, commit := range releases.Since("7eae1296") {
+		cases = append(cases, verification{file: commit + "-basic", says: "Safety was NOT checked"})
+		cases = append(cases, verification{file: commit + "-client", says: "Safety was NOT checked"})
+	}
+	for _, c := range cases {
 		text, err := os.ReadFile("testdata/certificate-" + c.file + ".json")
 		if err != nil {
 			t.Fatal(err)

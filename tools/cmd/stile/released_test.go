@@ -17,6 +17,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // programsOf returns the directory with the programs of a released commit.
@@ -56,21 +57,22 @@ func nodesOf(t *testing.T, program string, size int) []string {
 
 // Today's stile operates the nodes of each release, and the stile of each release today's nodes.
 func TestAcrossReleases(t *testing.T) {
-	first, second, third := programsOf(t, "37bce33"), programsOf(t, "aa8c2a8"), programsOf(t, "27520dbd")
-	fourth, fifth := programsOf(t, "3ac54846"), programsOf(t, "7eae1296")
-	for _, c := range []struct{ name, stile, stiled, version string }{
-		{"nodes of 37bce33", stile, first + "/stiled", "unknown"},
-		{"nodes of aa8c2a8", stile, second + "/stiled", "1"},
-		{"nodes of 27520dbd", stile, third + "/stiled", "3"},
-		{"nodes of 3ac54846", stile, fourth + "/stiled", "4"},
-		{"nodes of 7eae1296", stile, fifth + "/stiled", "4"},
-		{"stile of 37bce33", first + "/stile", stiled, ""},
-		{"stile of aa8c2a8", second + "/stile", stiled, ""},
-		{"stile of 27520dbd", third + "/stile", stiled, `[1-9]\d*`},
-		{"stile of 3ac54846", fourth + "/stile", stiled, `[1-9]\d*`},
-		{"stile of 7eae1296", fifth + "/stile", stiled, `[1-9]\d*`},
-		{"today", stile, stiled, `[1-9]\d*`},
-	} {
+	type pair struct{ name, stile, stiled, version string }
+	const anyVersion = `[1-9]\d*`
+	pairs := []pair{{"today", stile, stiled, anyVersion}}
+	for _, commit := range releases.Sample("37bce33") {
+		programs, version := programsOf(t, commit), releases.ClusterVersion(commit)
+		oldNodes := pair{"nodes of " + commit, stile, programs + "/stiled", fmt.Sprint(version)}
+		oldStile := pair{"stile of " + commit, programs + "/stile", stiled, anyVersion}
+		if version == 0 {
+			oldNodes.version = "unknown"
+		}
+		if version <= 1 {
+			oldStile.version = "" // It prints none.
+		}
+		pairs = append(pairs, oldNodes, oldStile)
+	}
+	for _, c := range pairs {
 		for _, size := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s/%d", c.name, size), func(t *testing.T) {
 				t.Parallel()
