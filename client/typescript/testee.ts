@@ -129,7 +129,6 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 				retryForMs: asked.retry_for_ms,
 				fastRelease: asked.fast_release,
 				freeAfterExitMs: asked.free_after_exit_ms,
-				log: (level, message) => process.stderr.write(`${level}: ${message}\n`),
 			});
 			return { ok: true };
 		case "acquire":

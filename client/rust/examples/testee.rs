@@ -24,8 +24,25 @@ struct Testee {
     blocks: RefCell<HashMap<Value, oneshot::Sender<Value>>>,
 }
 
+/// Logs to standard error, and so blocks when that does, as the usual loggers do.
+struct Stderr;
+
+impl log::Log for Stderr {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        eprintln!("{}: {}", record.level(), record.args());
+    }
+
+    fn flush(&self) {}
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    log::set_logger(&Stderr).expect("there is no other logger");
+    log::set_max_level(log::LevelFilter::Info);
     let handshake = json!({
         "stile_testee": 1,
         "client": "stile-rust",
