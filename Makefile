@@ -31,7 +31,8 @@
 #   make java-versions     the Java client, built and tested with its oldest and newest JDK
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
-#                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
+#                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout);
+#                     CLUSTERS=holders runs only the faults of a holder's own process
 #   make test-kubernetes   the Helm chart and the manifests, on the cluster in KUBECONFIG: IMAGE= RELEASED_IMAGE= FLAGS=
 #   make test-kind    the same on a new kind cluster, with docker: FLAGS=
 #   make snapshot     build a release without publishing it, into dist/

@@ -109,8 +109,8 @@ func faultsOf(l layout) []string {
 
 func (l layout) applicable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		needs := faults[name].needs
-		return needs != nil && !needs(l)
+		f, isOfClusters := faults[name]
+		return !isOfClusters || f.needs != nil && !f.needs(l)
 	})
 }
 

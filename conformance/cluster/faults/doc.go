@@ -1,5 +1,6 @@
 // Package faults is the fault test. It runs clusters of real stiled processes through seeded
-// faults, while callers use every way in. docs/internals/testing.md says how to run it.
+// faults, while callers use every way in. It also attacks the holder's own process: see holders_test.go.
+// docs/internals/testing.md says how to run it.
 //
 // Package rig supplies the processes and the links between them. The packages in internal are:
 //

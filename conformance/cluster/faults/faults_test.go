@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -25,6 +26,7 @@ var (
 	onlyFaults   = flag.String("faults", "", "cause only these faults, separated by commas")
 	long         = flag.Bool("long", false, "also run the clusters and the faults that take long")
 	stiledFlag   = flag.String("stiled", "", "the program under test, instead of the one in this checkout")
+	stileFlag    = flag.String("stile", "", "the command stile, instead of the one in this checkout")
 	keepIn       = flag.String("keep", os.TempDir(), "the directory in which a failed run leaves its logs")
 	testees      = map[string]string{} // the commands, by language
 )
@@ -62,7 +64,7 @@ type plan struct {
 	Dir     string // for the run's files
 }
 
-// TestFaults takes each kind of cluster through every fault, in an order that the seed decides.
+// TestFaults takes each kind of holder through its faults, and then each kind of cluster, in an order that the seed decides.
 func TestFaults(t *testing.T) {
 	if isolated() {
 		runIsolated(t)
@@ -74,20 +76,28 @@ func TestFaults(t *testing.T) {
 	if p.Stiled == "" {
 		p.Stiled = build(t, "server/cmd/stiled", builtAsTheTest()...)
 	}
-	checkNames(t, "fault", *onlyFaults, faultNames())
-	var names []string
+	checkNames(t, "fault", *onlyFaults, slices.AppendSeq(faultNames(), maps.Keys(holderFaults)))
+	names := []string{holdersCluster}
 	for _, l := range layouts {
 		names = append(names, l.Name)
 	}
 	checkNames(t, "cluster", *onlyClusters, names)
 	chosen := slices.DeleteFunc(chosenLayouts(), func(l layout) bool { return len(faultsOf(l)) == 0 })
-	if len(chosen) == 0 {
+	ofHolders := chosenHolderFaults()
+	if len(chosen)+len(ofHolders) == 0 {
 		t.Fatal("none of these faults applies to these clusters: see catalogue_test.go")
 	}
 	if len(testees) == 0 {
 		t.Log("*** LEFT OUT: the clients in other languages than Go. make faults runs them too.")
 	}
 
+	// These faults have no seed. They come before the clusters, which a burst would disturb.
+	if len(ofHolders) > 0 {
+		t.Run(holdersCluster, func(t *testing.T) { runHolders(t, p, ofHolders) })
+	}
+	if len(chosen) == 0 {
+		return
+	}
 	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			for _, l := range chosen {
@@ -104,7 +114,10 @@ func TestFaults(t *testing.T) {
 
 func newPlan(t *testing.T) plan {
 	t.Helper()
-	p := plan{Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
+	p := plan{Stile: *stileFlag, Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
+	if p.Stile == "" {
+		p.Stile = build(t, "tools/cmd/stile")
+	}
 	for language, command := range testees {
 		p.Testees[language] = "cd ../../.. && exec " + command
 	}

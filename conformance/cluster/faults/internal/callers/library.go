@@ -22,16 +22,16 @@ type Library struct {
 	died    sync.Once
 }
 
-// noTranscript drops the lines of a session: the record has what matters of them.
-type noTranscript struct{}
+// NoTranscript drops the lines of a session: the record has what matters of them.
+type NoTranscript struct{}
 
-func (noTranscript) Sent(_, _ string)           {}
-func (noTranscript) Received(_, _ string)       {}
-func (noTranscript) Note(_, _ string, _ ...any) {}
+func (NoTranscript) Sent(_, _ string)           {}
+func (NoTranscript) Received(_, _ string)       {}
+func (NoTranscript) Note(_, _ string, _ ...any) {}
 
 // OpenLibrary starts a testee, and has it connect with fast release.
 func OpenLibrary(ctx context.Context, t *Target, name, command string) (*Library, error) {
-	session, err := testee.Open(ctx, testee.Command(command), noTranscript{})
+	session, err := testee.Open(ctx, testee.Command(command), NoTranscript{})
 	if err != nil {
 		return nil, fmt.Errorf("the testee %s: %w", name, err)
 	}
