@@ -410,7 +410,7 @@ class Acquire(Routed):
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
         if self.lease_ms and not self.is_internal:
-            self.machine.shortened.check(self.key, self.lease_ms, answer.lease_ms, now - self._began)
+            grant.warned = self.machine.shortened.check(self.key, self.lease_ms, answer.lease_ms, now - self._began)
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
                 grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
@@ -614,6 +614,8 @@ class Acquire(Routed):
         return cancel
 
     def _finish(self, error: Exception | None, now: float) -> None:
+        if self.grant and self.grant.warned:
+            (self.part_of or self).warned = True
         self.end(error)
         self._leave_line(now)
 

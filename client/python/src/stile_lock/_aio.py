@@ -15,6 +15,7 @@ from types import TracebackType
 from typing import Any, Literal, NoReturn, ParamSpec, Self, TypeVar, cast, overload
 
 from . import _template as template
+from ._background import BackgroundQueue
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
@@ -40,12 +41,14 @@ from ._cancels import Cancellable
 from ._driver import CLOSE_BACKSTOP, Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
+from ._events import Hook
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._job import Job
 from ._loan import Acquiring, Releasing
+from ._log import lines, unawaited
 from ._loss import Loss
 from ._once import OnceResult
 from ._resume import Resume
@@ -53,8 +56,6 @@ from ._runtime import monotonic
 from ._several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
-
-log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
 P = ParamSpec("P")
@@ -110,6 +111,26 @@ class Waiter:
             timer.cancel()
 
 
+async def wait_for_queue(queue: BackgroundQueue) -> None:
+    """Is BackgroundQueue.wait for a task."""
+    waiter = Waiter()
+    if within := queue.when_done(waiter.notify):
+        await waiter.wait(within)
+
+
+async def wait_for_own_lines() -> None:
+    """Waits for the lines that this task has logged, so that they are in the log when its call returns."""
+    if unawaited.get():
+        unawaited.set(False)
+        await wait_for_queue(lines)
+
+
+async def report_failure(hook: Hook, key: str | bytes, began: float, error: BaseException) -> None:
+    hook.failed(key, began, error)
+    if isinstance(error, Exception):  # a cancellation does not wait, and a coroutine that is being closed can't
+        await wait_for_own_lines()
+
+
 async def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
     """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = Waiter()
@@ -118,8 +139,12 @@ async def perform(driver: Driver, call: Call, result: Callable[[], T], within: f
         driver.post(lambda machine, now: machine.begin(call, now))
         if not await waiter.wait(within):
             raise stalled(within or 0)
+        if call.awaits_log:
+            await wait_for_queue(lines)
         if not call.error:
-            return result()
+            outcome = result()
+            await wait_for_own_lines()
+            return outcome
     except BaseException:  # or a cancellation
         driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
         raise
@@ -163,15 +188,18 @@ class AsyncHold(BaseHold):
                 self._leave_behind(attempt)
                 return
             answer = ask(self._driver, attempt)
-            if attempt.left or (answer and await answer):
-                return
-            in_time = await self._wait_for(attempt, within)
+            if not (attempt.left or (answer and await answer)):
+                in_time = await self._wait_for(attempt, within)
+                self._end_release(attempt, in_time, must_confirm=within is None)
         except BaseException as error:  # the lock is lost, or a cancellation
             self._go_on(attempt)
             if self._waits_despite(error):
                 await self._wait_for(attempt, within)
+            for queue in self._queues_after(error):
+                await wait_for_queue(queue)
             raise
-        self._end_release(attempt, in_time, must_confirm=within is None)
+        if unawaited.get():  # every release passes here, so the rare case alone pays for a coroutine
+            await wait_for_own_lines()
 
     async def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
         waiter = Waiter()
@@ -216,7 +244,8 @@ class AsyncHold(BaseHold):
             await self._release(RELEASE_WAIT, self._fast)
         except StileError as lost:
             if not only_ours:
-                log.warning("release failed after the block raised an error: %s", lost)
+                self._driver.log.tell(logging.WARNING, "release failed after the block raised an error: %s", lost)
+                await wait_for_own_lines()
         if loss:
             raise for_caller(loss) from error
 
@@ -235,6 +264,8 @@ class AsyncLock(AsyncHold, BaseLock):
         waiter = Waiter()
         self._begin_keep(keep, last, waiter.notify)
         await waiter.wait()
+        if keep.warned:
+            await wait_for_queue(lines)
         if keep.error:
             raise for_caller(keep.error)
 
@@ -291,6 +322,8 @@ class AsyncClient(BaseClient):
     After a fork the child opens its own connections, and locks stay with the parent. Create a new client after a VM
     was restored from a snapshot (SPEC.md 9.8).
     """
+
+    _blocks_loop = False
 
     def lock(
         self,
@@ -444,15 +477,19 @@ class AsyncClient(BaseClient):
                 driver.join(attempt, waiter.notify)
                 if not await waiter.wait(within):
                     raise stalled(within or 0)
+                if attempt.awaits_log:
+                    await wait_for_queue(lines)
             lock = AsyncLock(self, driver, (attempt.result(),), (key,), loss)
             if hook:
                 lock._report(hook, began)
+                if unawaited.get():
+                    await wait_for_own_lines()
             return lock
         except BaseException as error:  # also a cancellation
             if not attempt.failed:
                 driver.post(attempt.give_up)
             if hook:
-                hook.failed(key, began, error)
+                await report_failure(hook, key, began, error)
             raise
 
     def _lock(
@@ -582,7 +619,7 @@ class AsyncClient(BaseClient):
             )
         except BaseException as error:
             if self._hook:
-                self._hook.failed(named[call.key], began, error)
+                await report_failure(self._hook, named[call.key], began, error)
             raise
 
     async def resume(
@@ -638,7 +675,7 @@ class AsyncClient(BaseClient):
         See Client.lead. Where that sets lock.lost, this also cancels work.
         """
         check_not_generator(work)
-        permits, pauses, report = to_share(share, False), LeadPauses(), LeadLog(key)
+        permits, pauses, report = to_share(share, False), LeadPauses(), LeadLog(key, self._log)
         while not self._closed:
             began = None
             try:
@@ -649,6 +686,7 @@ class AsyncClient(BaseClient):
             except Exception as error:
                 if not (self._closed and isinstance(error, StileError)):
                     report.failed(began, error)
+            await wait_for_own_lines()
             if self._closed:
                 return
             await self._pause(pauses.after(began))
@@ -700,7 +738,7 @@ class AsyncClient(BaseClient):
             )
         except BaseException as error:
             if self._hook:
-                self._hook.failed(key, began, error)
+                await report_failure(self._hook, key, began, error)
             raise
         if lock:
             lock._fast = False
@@ -711,6 +749,7 @@ class AsyncClient(BaseClient):
                         await lock._keep(last, last=True)
         else:
             self._not_run(key, began, call)
+        await wait_for_own_lines()
         return call.result
 
     async def close(self) -> None:
@@ -727,6 +766,10 @@ class AsyncClient(BaseClient):
             waiter = Waiter()
             driver.when_closed(waiter.notify)
             await waiter.wait(CLOSE_BACKSTOP)
+        if self._hook:
+            await wait_for_queue(self._hook.queue)
+        self._log.repeats.report()
+        await wait_for_queue(lines)
 
     async def __aenter__(self) -> Self:
         return self

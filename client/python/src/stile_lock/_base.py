@@ -29,6 +29,7 @@ from ._errors import Closed, Forbidden, NotGranted, StileError, Unsupported
 from ._events import Event, Hook
 from ._held import DELIVER_FOR
 from ._interrupt import is_interrupt
+from ._log import Log, lines
 from ._once import OnceCall
 from ._periods import NAMES, length_of, period_end
 from ._runtime import monotonic
@@ -36,7 +37,7 @@ from ._settings import Secret, Settings
 from ._work import Unfinished
 
 log = logging.getLogger("stile_lock")
-
+_process_log = Log(log)  # for the lines that belong to no client
 
 RELEASE_WAIT = 1.0  # how long the end of a block waits for the server to confirm the release
 BACKSTOP = 10.0  # how long after its limit a caller still waits for the I/O thread
@@ -204,23 +205,23 @@ class LeadPauses:
 class LeadLog:
     """Tells why a candidate does not lead. A cluster that lacks values is reported once (SPEC.md 13.20)."""
 
-    def __init__(self, key: str | bytes) -> None:
-        self._key, self._awaits_values = key, False
+    def __init__(self, key: str | bytes, log: Log) -> None:
+        self._key, self._log, self._awaits_values = key, log, False
 
     def failed(self, began: float | None, error: Exception) -> None:
         """Logs the error. Raises it if no later attempt can avoid it."""
         awaits_values = began is None and isinstance(error, Unsupported) and error._may_pass
         if not awaits_values:
             try:
-                log_term(self._key, began, error)
+                log_term(self._key, began, error, self._log)
             finally:
                 del error  # its traceback has this frame
         elif not self._awaits_values:
-            log.warning("lead %r: cannot lead, and keeps trying: %s", self._key, error)
+            self._log.tell(logging.WARNING, "lead %r: cannot lead, and keeps trying: %s", self._key, error)
             self._awaits_values = True
 
 
-def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
+def log_term(key: str | bytes, began: float | None, error: Exception, log: Log = _process_log) -> None:
     """Logs why a term ended or could not begin. Raises an interrupt of the wait, and an error that no retry avoids."""
     lasting = (TypeError, ValueError, Unsupported, Forbidden) if began is None else Unfinished
     if isinstance(error, lasting) or (began is None and is_interrupt(error)):
@@ -229,11 +230,13 @@ def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
         finally:
             del error  # its traceback has this frame
     ours = isinstance(error, StileError)
-    what = "cannot lead" if began is None else "the term has ended"
-    log.warning("lead %r: %s: %s", key, what, str(error) or type(error).__name__, exc_info=None if ours else error)
+    text = "lead %r: cannot lead: %s" if began is None else "lead %r: the term has ended: %s"
+    log.tell(logging.WARNING, text, key, str(error) or type(error).__name__, error=None if ours else error)
 
 
 class BaseClient:
+    _blocks_loop = True  # whether its calls block an event loop in which they are made
+
     def __init__(
         self,
         addresses: str | Iterable[str],
@@ -269,8 +272,8 @@ class BaseClient:
                 may come too early. The block waits after all if the server's last answer for the lock is more than 1
                 second old, and release() always waits. close() waits 1 second for the answers (SPEC.md 13.24).
             on_event: A function that gets each Event, for metrics and traces. A wait, and a hold that its holder ends,
-                come in the caller's thread or task; the others in the client's thread, which also renews leases. So it
-                must be quick, and can't make calls that wait. An error in it is logged.
+                come in the caller's thread or task; the others come in order in a background thread. It should be
+                quick, and make no calls that wait. An error in it is logged.
             max_hold: The default of the option of acquire. It does not apply to lead.
             free_after_exit: Seconds after the death of this process until the servers free its keys, without waiting
                 for their leases. It needs a connection without a proxy. Work that outlives the process, such as a child
@@ -301,7 +304,8 @@ class BaseClient:
         if isinstance(secret, str):
             self._settings.read_secret()
         self._fast_release = fast_release
-        self._hook = None if on_event is None else Hook(on_event)
+        self._log = Log(log, self._blocks_loop)
+        self._hook = None if on_event is None else Hook(on_event, self._log)
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
         self._mutexes: dict[int, threading.RLock] = {}  # by process id: a thread of the parent may hold its one
@@ -341,7 +345,7 @@ class BaseClient:
         return driver
 
     def _start_driver(self) -> None:
-        driver = Driver(self._settings, self._hook)
+        driver = Driver(self._settings, self._hook, self._log)
         _drivers.add(driver)
         weakref.finalize(self, driver.retire).atexit = False
         if self._driver or self._closed:  # by a finalizer or a signal handler in the meantime
@@ -354,6 +358,7 @@ class BaseClient:
         driver = self._driver
         if driver and driver.inherited:
             self._driver = None
+            self._log.repeats.clear()
             driver.abandon()
 
     def _limit(self, max_hold: Seconds | None) -> float | None:
@@ -394,6 +399,10 @@ class BaseClient:
     def _close(self) -> None:
         if driver := self._stop():
             driver.close(wait=threading.get_ident() not in self._leaders)  # a leader would wait for itself
+        if self._hook:
+            self._hook.queue.wait()
+        self._log.repeats.report()
+        lines.wait()
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(f"a {type(self).__name__} has connections and can't be pickled: make one in each process")
@@ -407,11 +416,18 @@ _drivers: weakref.WeakSet[Driver] = weakref.WeakSet()  # a driver outlives its c
 
 
 def _before_fork() -> None:
-    fork.prepare(driver.hand_over for driver in list(_drivers))
+    fork.prepare((driver.hand_over for driver in list(_drivers)), _warn_of_fork)
+
+
+def _warn_of_fork(step: str) -> None:
+    """The line is written after the fork, since no handler may begin before."""
+    text = "the process forks during %s, which is slow: the child may be unable to connect"
+    _process_log.add(logging.WARNING, text, step)
 
 
 def _after_fork() -> None:
     fork.end_in_child()
+    _process_log.repeats.clear()
     for client in list(_clients):
         client._mutexes.clear()
         client._disown()
@@ -421,12 +437,19 @@ def _after_fork() -> None:
 
 
 def _at_exit() -> None:
-    """Sends pending releases and cancels before the program exits."""
-    for client in list(_clients):
+    """Sends pending releases and cancels before the program exits, and then the last events and log lines."""
+    clients = list(_clients)
+    for client in clients:
         client._stop()
-    for driver in list(_drivers):
-        if not driver.inherited:
-            driver.wind_down()
+    drivers = [driver for driver in list(_drivers) if not driver.inherited]
+    for driver in drivers:
+        driver.wind_down()
+    for driver in drivers:
+        if driver.machine.hook:
+            driver.machine.hook.queue.wait()
+        driver.log.repeats.report()
+    _process_log.repeats.report()
+    lines.wait()
 
 
 atexit.register(_at_exit)

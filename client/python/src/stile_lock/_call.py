@@ -7,7 +7,7 @@ from typing import Protocol
 
 from . import _wire as wire
 from ._conn import Owner
-from ._errors import Forbidden, OverQuota, Refused, StileError
+from ._errors import Forbidden, NoActive, NoConnection, OverQuota, Refused, StileError
 from ._pool import Pool
 from ._timers import NEVER, Timers
 
@@ -29,6 +29,7 @@ class Call(Owner):
 
     max_hold: float | None = None  # for the locks that the call gets (SPEC.md 13.28)
     waits_since = NEVER  # the start of a wait that is to be logged if it gets long (SPEC.md 13.27)
+    warned = False  # the machine has logged a warning about this call
 
     def __init__(self, machine: CallHost, notify: Callable[[], None] | None) -> None:
         self.machine, self.notify = machine, notify
@@ -39,6 +40,11 @@ class Call(Owner):
     def awaited(self) -> bool:
         """Whether its caller still has to wait."""
         return not self.done
+
+    @property
+    def awaits_log(self) -> bool:
+        """Whether its caller waits for the log (SPEC.md 13.34). A warning may tell why a call has found no server."""
+        return self.warned or isinstance(self.error, (NoConnection, NoActive))
 
     def start(self, now: float) -> None:
         raise NotImplementedError

@@ -43,14 +43,13 @@ from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._job import Job
 from ._loan import Acquiring, Releasing
+from ._log import lines
 from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import Unfinished, check_result, check_synchronous
-
-log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -66,6 +65,8 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
         driver.post(lambda machine, now: machine.begin(call, now))
         if not waiter.wait(within):
             raise stalled(within or 0)
+        if call.awaits_log:
+            lines.wait()
         if not call.error:
             return result()
     except BaseException:  # or an interrupt
@@ -150,12 +151,14 @@ class Hold(BaseHold):
             if loan and loan.send(attempt) and (attempt.left or loan.wait(attempt)):
                 return
             in_time = self._wait_for(attempt, within)
+            self._end_release(attempt, in_time, must_confirm=within is None)
         except BaseException as error:  # the lock is lost, or an interrupt
             self._go_on(attempt)
             if self._waits_despite(error):
                 self._wait_for(attempt, within)
+            for queue in self._queues_after(error):
+                queue.wait()
             raise
-        self._end_release(attempt, in_time, must_confirm=within is None)
 
     def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
         waiter = Waiter()
@@ -182,7 +185,7 @@ class Hold(BaseHold):
         except StileError as lost:
             if error is None:
                 raise
-            log.warning("release failed after the block raised an error: %s", lost)
+            self._driver.log.tell(logging.WARNING, "release failed after the block raised an error: %s", lost)
 
 
 class Lock(Hold, BaseLock):
@@ -201,6 +204,8 @@ class Lock(Hold, BaseLock):
         waiter = Waiter()
         self._begin_keep(keep, last, waiter.notify)
         waiter.wait()
+        if keep.warned:
+            lines.wait()
         if keep.error:
             raise for_caller(keep.error)
 
@@ -439,6 +444,8 @@ class Client(BaseClient):
                 driver.join(attempt, waiter.notify)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
+                if attempt.awaits_log:
+                    lines.wait()
             lock = Lock(self, driver, (attempt.result(),), (key,), loss)
             if hook:
                 lock._report(hook, began)
@@ -677,7 +684,7 @@ class Client(BaseClient):
         value: str | bytes,
         max_hold: Seconds | None,
     ) -> None:
-        pauses, report = LeadPauses(), LeadLog(key)
+        pauses, report = LeadPauses(), LeadLog(key, self._log)
         while not self._closed:
             began = None
             try:
@@ -778,7 +785,8 @@ class Client(BaseClient):
         then raise LeaseLost. The client keeps its connections until no such lock is left. That does not keep the
         process from exiting.
 
-        The call waits up to 1 second for the releases under way, except in the hub of gevent or eventlet.
+        The call waits up to 1 second for the releases under way, except in the hub of gevent or eventlet. It then
+        waits up to 1 second each for on_event and for the log.
         """
         self._close()
 

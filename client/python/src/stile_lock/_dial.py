@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from . import _fork as fork
 from ._address import Address
-from ._runtime import monotonic, start_helper
+from ._runtime import call_blocking, monotonic, start_helper
 from ._settings import Settings
 from ._timers import Timers
 
@@ -55,7 +55,7 @@ class Dialler:
             if settings.secret is None or isinstance(settings.secret, str):
                 read(settings.read_secret(), now)
             else:
-                self._share("reading the secret", settings.read_secret, read, now)
+                self._share("reading the secret", lambda: call_blocking(settings.read_secret), read, now)
 
         if address.ip:
             found([address.host], now)
@@ -115,7 +115,7 @@ class Dialler:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls := self._settings.tls:
                 with fork.not_during(f"the TLS handshake with {host}"):
-                    context = tls if isinstance(tls, ssl.SSLContext) else tls()
+                    context = tls if isinstance(tls, ssl.SSLContext) else call_blocking(tls)
                     sock.settimeout(max(0.001, end - monotonic()))
                     self.sockets.discard(sock)
                     sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)

@@ -25,12 +25,11 @@ from ._interrupt import is_interrupt
 from ._lifeline import Lifelines
 from ._lifeline_socket import LifelineSocket, LifelineSockets
 from ._loan import TERM, Attempt, Loan
+from ._log import Log
 from ._machine import Machine
 from ._runtime import LONGEST_SLEEP, in_hub, in_own_thread, may_poll, monotonic, start_thread
 from ._settings import Settings, default_name
 from ._timers import NEVER
-
-log = logging.getLogger("stile_lock")
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
@@ -55,8 +54,8 @@ class Driver:
     So an exception from a signal handler, as on Ctrl+C, can never leave the machine half updated.
     """
 
-    def __init__(self, settings: Settings, hook: Hook | None) -> None:
-        self._settings = settings
+    def __init__(self, settings: Settings, hook: Hook | None, log: Log) -> None:
+        self._settings, self.log = settings, log
         self._pid = os.getpid()
         self._posted: deque[Act] = deque()
         self._asleep = False
@@ -83,6 +82,7 @@ class Driver:
             connect_timeout=settings.connect_timeout,
         )
         self.machine.hook = hook
+        log.repeats.set_timer = self._report_repeats_at
         self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
         with contextlib.ExitStack() as undo:  # the process may have run out of descriptors or threads
             self._selector = undo.enter_context(selectors.DefaultSelector())
@@ -108,6 +108,10 @@ class Driver:
         machine.lifelines = Lifelines(machine, machine.tie_nonces(), delay_ms, self._lifeline_sockets.dial)
         for address in self._settings.addresses:
             machine.lifelines.use(address, True, monotonic())
+
+    def _report_repeats_at(self, when: float) -> None:
+        if not (self._ended or self.inherited):
+            self.post(lambda machine, now: machine.timers.at(when, self.log.repeats.report))
 
     def untie(self, key: bytes, token: int) -> None:
         """Lets a grant outlive the process, from now on. It is safe in any thread, and waits for no server."""
@@ -156,8 +160,8 @@ class Driver:
         """Refuses a call that would wait for the thread that it runs on."""
         if self.ident == threading.get_ident() and not self._ended:
             raise RuntimeError(
-                "this call would wait for the client's own thread, in which it runs: a finalizer, a log handler or "
-                "on_event may only release locks and close the client, so leave other calls to another thread"
+                "this call would wait for the client's own thread, in which it runs: a finalizer may only release "
+                "locks and close the client, so leave other calls to another thread"
             )
 
     def needs_this_thread(self) -> bool:
@@ -177,12 +181,12 @@ class Driver:
             self._wait_for(lambda: self._gone or self._lingers or self._is_overdue(began), CLOSE_BACKSTOP)
 
     def _is_overdue(self, began: float) -> bool:
-        """Whether the thread is stuck in closing. A signal handler may have interrupted logging or an event's wait."""
+        """Whether the thread is stuck in closing. A signal handler may have interrupted an event's wait."""
         due = self._close_by if self._closing else began + FLUSH_WITHIN
         return monotonic() > due + OVERDUE
 
     def may_await_close(self) -> bool:
-        return not (sys.is_finalizing() or self.ident == threading.get_ident())
+        return not (sys.is_finalizing() or in_own_thread())
 
     def when_closed(self, notify: Callable[[], None]) -> None:
         """Has notify called when a blocking close would return."""
@@ -263,9 +267,9 @@ class Driver:
                 if self._closing and self._continue_close(monotonic()):
                     break
                 self._poll()
-        except Exception:
+        except Exception as error:
             if not self.inherited:
-                log.exception("internal error, closing the client; please report this")
+                self.log.add(logging.ERROR, "internal error, closing the client; please report this", error=error)
         finally:
             if self.inherited:
                 threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
@@ -360,6 +364,7 @@ class Driver:
         self._selector.close()
         self._waker.close()
         self._woken.close()
+        self.log.repeats.report()
         self._gone = True
         self._tell_closers()
 
@@ -394,13 +399,13 @@ class Driver:
         if self.machine.logs:
             logs, self.machine.logs = self.machine.logs, []
             for level, message, values in logs:
-                log.log(level, message, *values)
+                self.log.add(level, message, *values)
         callbacks, self.machine.callbacks = self.machine.callbacks, []
         for notify in callbacks:
             try:
                 notify()
             except RuntimeError as why:  # the event loop of the caller is closed
-                log.debug("the caller of a call that ended is gone: %s", why)
+                self.log.add(logging.DEBUG, "the caller of a call that ended is gone: %s", why)
 
     def _read(self, conn: Conn) -> None:
         while not conn.dead:

@@ -12,10 +12,9 @@ from typing import Any
 
 from . import _wire as wire
 from ._address import parse_addresses
+from ._log import Log
 from ._misspelt import meant_by
 from ._settings import read_secret_file
-
-log = logging.getLogger("stile_lock")
 
 UNITS = {"ns": 1e-9, "us": 1e-6, "\u00b5s": 1e-6, "\u03bcs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _PART = re.compile(rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(UNITS)})")
@@ -62,9 +61,12 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
 
 
 def warn_of_misspellings(names: Iterable[str]) -> None:
+    log = Log(logging.getLogger("stile_lock"))
     for name in sorted(names):
         if meant := meant_by(name):
-            log.warning("the environment variable %r is no setting, and is ignored: did you mean %s?", name, meant)
+            text = "the environment variable %r is no setting, and is ignored: did you mean %s?"
+            log.tell(logging.WARNING, text, name, meant)
+    log.repeats.report()
 
 
 def secret_file(text: str) -> Path:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
 
+from ._background import BackgroundQueue
 from ._interrupt import is_interrupt
+from ._log import Log
 from ._runtime import monotonic
-
-log = logging.getLogger("stile_lock")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +36,9 @@ class Event:
 
 
 class Hook:
-    def __init__(self, on_event: Callable[[Event], object]) -> None:
-        self._on_event = on_event
+    def __init__(self, on_event: Callable[[Event], object], log: Log) -> None:
+        self._on_event, self._log = on_event, log
+        self.queue = BackgroundQueue("stile_lock.events", "on_event")
 
     def emit(self, event: Event) -> None:
         try:
@@ -44,13 +46,17 @@ class Hook:
         except Exception as error:
             if is_interrupt(error):
                 raise
-            log.exception("on_event failed for a %s", event.kind)
+            self._log.tell(logging.ERROR, "on_event failed for a %s", event.kind, error=error)
+
+    def emit_later(self, event: Event) -> None:
+        """Keeps a hook that hangs from delaying a renewal or the notice of a loss (SPEC.md 13.34)."""
+        self.queue.put(functools.partial(self.emit, event))
 
     def failed(self, key: str | bytes, began: float, error: BaseException) -> None:
         self.emit(Event("wait", key, None, monotonic() - began, error))
 
     def reconnected(self, address: str, outage: float) -> None:
-        self.emit(Event("reconnect", duration=outage, address=address))
+        self.emit_later(Event("reconnect", duration=outage, address=address))
 
 
 class Tenure:
@@ -63,10 +69,15 @@ class Tenure:
     def lost(self, error: BaseException) -> None:
         if self._lost.acquire(False):
             try:
-                self._hook.emit(Event("loss", self._key, self._token, error=error))
+                self._hook.emit_later(Event("loss", self._key, self._token, error=error))
             finally:
-                self.ended()
+                self.ended_later()
 
     def ended(self) -> None:
         if self._ended.acquire(False):
             self._hook.emit(Event("hold", self._key, self._token, monotonic() - self._began))
+
+    def ended_later(self) -> None:
+        """Is for a hold that its holder has not ended."""
+        if self._ended.acquire(False):
+            self._hook.emit_later(Event("hold", self._key, self._token, monotonic() - self._began))

@@ -9,14 +9,11 @@ All waits poll, because no mutex works between a thread and gevent's greenlets, 
 from __future__ import annotations
 
 import contextlib
-import logging
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 
 from ._runtime import monotonic, sleep_in_place
-
-log = logging.getLogger("stile_lock")
 
 WAIT = 2.0  # a step that lasts longer waits for the network, and probably holds no mutex
 POLL = 0.0002
@@ -42,15 +39,18 @@ def not_during(what: str) -> Iterator[None]:
         _steps.pop(me, None)
 
 
-def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]]) -> None:
-    """Runs before a fork. Each post hands a function to an I/O thread, and returns whether that thread will run it."""
+def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]], too_slow: Callable[[str], None]) -> None:
+    """Runs before a fork. Each post hands a function to an I/O thread, and returns whether that thread will run it.
+
+    too_slow gets each step that the fork does not wait for any longer.
+    """
     me = threading.get_ident()
     _forks[me] = limit = monotonic() + 3 * WAIT
     for thread, step in _steps.copy().items():
         what, until = step
         while thread != me and _steps.get(thread) is step:
             if monotonic() > until:
-                log.warning("the process forks during %s, which is slow: the child may be unable to connect", what)
+                too_slow(what)
                 break
             sleep_in_place(POLL)
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from . import _wire as wire
+from ._background import BackgroundQueue
 from ._base import RELEASE_WAIT, BaseClient, Detached
 from ._driver import Driver
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
@@ -17,14 +18,13 @@ from ._events import Event, Hook, Tenure
 from ._held import Grant, Keep
 from ._interrupt import Guarded
 from ._loan import Releasing
+from ._log import lines
 from ._machine import Machine
 from ._reentry import Reentries, note, noted_lock
 from ._runtime import Waiter, monotonic
 from ._span import Span
 from ._transaction import Transaction, transaction_of
 from ._work import spans_of
-
-log = logging.getLogger("stile_lock")
 
 T = TypeVar("T")
 H = TypeVar("H", bound="BaseHold")
@@ -226,7 +226,7 @@ class BaseHold(Guarded):
         try:
             self._release_after_span()
         except StileError as lost:  # the work is done, so an exception would mislead
-            log.warning("after the end of its block: %s", lost)
+            self._driver.log.tell(logging.WARNING, "after the end of its block: %s", lost)
 
     def _release_after_span(self) -> None:
         self._release_later()
@@ -278,6 +278,15 @@ class BaseHold(Guarded):
             return False
         return not (self._driver.inherited or self._driver.needs_this_thread())
 
+    def _queues_after(self, error: BaseException) -> list[BackgroundQueue]:
+        """Returns the queues for which a failed release waits, because they have the reports of its lock's loss."""
+        if not isinstance(error, LeaseLost):
+            return []
+        queues = [hook.queue] if (hook := self._client._hook) else []
+        if any(grant.warned for grant in self._grants):
+            queues.append(lines)
+        return queues
+
     def _leave_behind(self, attempt: Releasing) -> None:
         """Leaves the release to the I/O thread, which logs its failure."""
         attempt.left = True
@@ -288,7 +297,8 @@ class BaseHold(Guarded):
         if must_confirm and not in_time:
             raise Undelivered(f"release of {self._name}: the client's thread does not run", may_have_happened=True)
         if not in_time:
-            log.warning("no server has confirmed the release of %s yet; retrying in the background", self._name)
+            text = "no server has confirmed the release of %s yet; retrying in the background"
+            self._driver.log.tell(logging.WARNING, text, self._name)
         if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:
             for other in errors[1:]:
                 errors[0].add_note(str(other))
@@ -303,13 +313,14 @@ class BaseHold(Guarded):
             return
         attempt = Releasing(self._grants, False)
         try:
-            self._released = True
-            self._begin_release()
-            attempt.left = True
+            try:
+                self._released = True
+                self._begin_release()
+                attempt.left = True
+            finally:
+                self._go_on(attempt)
         except LeaseLost as lost:
-            log.warning("after the end of its block: %s", lost)
-        finally:
-            self._go_on(attempt)
+            self._driver.log.tell(logging.WARNING, "after the end of its block: %s", lost)
 
     def _cut_short(self, _: object = None) -> None:
         """Ends the block of the lock, whose beginning or end an exception has interrupted."""

@@ -11,8 +11,6 @@ from ._held import Keep
 from ._once import OnceCall
 from ._runtime import monotonic
 
-log = logging.getLogger("stile_lock")
-
 NOT_RECORDED = "the job ran, but that is not recorded"
 
 
@@ -27,7 +25,8 @@ class Job:
         """Returns the request that records the job, if there is one to send."""
         self._done = True
         if lock._released:
-            log.warning("once %r: %s: the job has released its own lock, so it may run again", self._key, NOT_RECORDED)
+            text = f"once %r: {NOT_RECORDED}: the job has released its own lock, so it may run again"
+            lock._driver.log.tell(logging.WARNING, text, self._key)
             return None
         return self._call.finish(time.time(), monotonic())
 

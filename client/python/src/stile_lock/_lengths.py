@@ -35,9 +35,10 @@ class ShortenedLeases:
             return False
         return asked_ms not in self._warned and len(self._warned) < MAX_WARNINGS
 
-    def check(self, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> None:
+    def check(self, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> bool:
+        """Returns whether it has warned."""
         if not self.needs_warning(asked_ms, granted_ms, elapsed):
-            return
+            return False
         self._warned.add(asked_ms)
         self._log(
             logging.WARNING,
@@ -47,3 +48,4 @@ class ShortenedLeases:
             show_seconds(asked_ms / 1000),
             show_seconds(granted_ms / 1000),
         )
+        return True

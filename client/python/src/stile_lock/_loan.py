@@ -151,6 +151,10 @@ class Acquiring(Attempt):
         return grant
 
     @property
+    def awaits_log(self) -> bool:
+        return bool(self.calls) and self.calls[0].awaits_log
+
+    @property
     def failed(self) -> bool:
         return bool(self.calls) and self.calls[0].error is not None
 

@@ -12,6 +12,7 @@ from types import FrameType
 from typing import Any, Literal
 
 from ._private import unsupported
+from ._runtime import running_loop
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
 _ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -25,13 +26,6 @@ class _Event(asyncio.Event):
     async def wait(self) -> Literal[True]:
         self.loop = asyncio.get_running_loop()
         return await super().wait()
-
-
-def _running_loop() -> asyncio.AbstractEventLoop | None:
-    try:
-        return asyncio.get_running_loop()
-    except RuntimeError:
-        return None
 
 
 class Loss:
@@ -49,7 +43,7 @@ class Loss:
 
     def event(self) -> asyncio.Event:
         """Returns the event of the running loop. An event works in one loop only."""
-        event = self._events.setdefault(_running_loop(), _Event())
+        event = self._events.setdefault(running_loop(), _Event())
         if self.lost:
             event.set()
         return event
@@ -81,7 +75,7 @@ class Loss:
 
     def may_await(self) -> bool:
         """Whether the block may await while it is being closed: a generator may, inside of its loop."""
-        return self._generator is not None and _running_loop() is not None
+        return self._generator is not None and running_loop() is not None
 
     def _cancel(self) -> None:
         if self._loop is None or self.cancelled:  # each key of a set reports its own loss

@@ -81,7 +81,7 @@ class OnceCall(Script):
         self._lease_ms, self._share, self._offset, self._on_lost = lease_ms, share, offset, on_lost
         self._records = share == 1  # a record would stop the other holders of a share
         self._start = self._until = 0.0  # of the period; only a duration needs its start
-        self._warned = False
+        self._clocks_differ = False
         self.result = OnceResult("busy")
 
     @property
@@ -155,9 +155,9 @@ class OnceCall(Script):
     def _compare_clocks(self, by: str | None, until: float, lease: float) -> None:
         """The server counts the record's lease on its own clock."""
         longer = lease - (until - self._wall)
-        if abs(longer) <= FAR_OFF or self._warned:
+        if abs(longer) <= FAR_OFF or self._clocks_differ:
             return
-        self._warned = True
+        self._clocks_differ = self.warned = True
         self.machine.log(
             logging.WARNING,
             "once %s: the clock of this machine or of %s is off by %.0f s%s: check the time on both machines",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _thread
+import asyncio
 import functools
 import os
 import select
@@ -10,12 +11,14 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 # Leases run in real time. freezegun replaces time.monotonic in the globals of every module, but not inside a partial.
 monotonic: Callable[[], float] = functools.partial(
     getattr(sys.modules.get("freezegun.api"), "real_monotonic", time.monotonic)
 )
+
+T = TypeVar("T")
 
 LONGEST_SLEEP = 3600.0
 
@@ -37,6 +40,7 @@ def may_poll() -> bool:
 def start_thread(run: Callable[[], None], name: str) -> None:
     """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
     if gevent := _gevent():
+        gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
         gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run,))
     else:
         threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True).start()
@@ -45,6 +49,46 @@ def start_thread(run: Callable[[], None], name: str) -> None:
 def start_helper(run: Callable[[], None]) -> None:
     """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
     _thread.start_new_thread(_run_as_own, (run,))
+
+
+def start_thread_soon(run: Callable[[], None], name: str) -> None:
+    """Is start_thread without its wait. Unlike a helper, the thread leaves nothing in threading.enumerate()."""
+
+    def start() -> None:
+        try:
+            start_thread(run, name)
+        except RuntimeError:  # the process has too many threads
+            run()
+
+    if _gevent():
+        start_thread(run, name)
+    else:
+        start_helper(start)
+
+
+def destroy_hub() -> None:
+    """Closes the descriptors of gevent's hub for a thread of a client, which would outlast that thread."""
+    gevent = _gevent()
+    if gevent and in_own_thread() and (hub := gevent._hub_local.get_hub_if_exists()):
+        hub.destroy()
+
+
+def call_blocking(function: Callable[[], T]) -> T:
+    """Calls, from a helper, a function that may block. Under gevent a helper is a greenlet of the I/O thread."""
+    gevent = _gevent()
+    if not gevent:
+        return function()
+
+    def outcome() -> T | Exception:
+        try:
+            return function()
+        except Exception as error:  # the pool would print it
+            return error
+
+    result: T | Exception = gevent.get_hub().threadpool.apply(outcome)
+    if isinstance(result, Exception):
+        raise result
+    return result
 
 
 def _run_as_own(run: Callable[[], None]) -> None:
@@ -71,6 +115,13 @@ def in_hub() -> bool:
     if patcher and patcher.is_monkey_patched("time"):
         return sys.modules["greenlet"].getcurrent() is sys.modules["eventlet.hubs"].get_hub().greenlet
     return False
+
+
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 def sleep_in_place(seconds: float) -> None:

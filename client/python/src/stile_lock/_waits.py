@@ -65,4 +65,5 @@ class Inquiry(Owner):
             return
         own = answer.token in call.machine.grants or holding.name == default_name()
         hint = "; the holder is this process" if own else ""
+        (call.part_of or call).warned = True
         call.machine.log(logging.WARNING, "still waiting for %s: %s%s", wire.show(call.key), holding, hint)
