@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.ResourceBundle;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -89,6 +90,24 @@ class BlockedLogTest extends WithServer {
       await().until(client::isConnected);
       assertThat(warned.get()).contains("stay in force");
       unblock();
+    }
+  }
+
+  @Test
+  void shortenedLeaseIsInASlowLogWhenItsCallReturns() throws Exception {
+    List<String> warnings = new CopyOnWriteArrayList<>();
+    Consumer<String> slowly =
+        warning -> {
+          LockSupport.parkNanos(Duration.ofMillis(30).toNanos());
+          warnings.add(warning);
+        };
+    try (Stile client = patient(Stile.builder(node.addresses()), slowly).connect();
+        StileLock lock = client.acquire("door", DEFAULTS.withLease(Duration.ofDays(2)))) {
+      assertThat(warnings).anyMatch(text -> text.contains("from 172800 s"));
+      lock.keep(Duration.ofDays(3));
+      assertThat(warnings).anyMatch(text -> text.contains("from 259200 s"));
+      lock.keepAsync(Duration.ofDays(4)).get();
+      assertThat(warnings).anyMatch(text -> text.contains("from 345600 s"));
     }
   }
 

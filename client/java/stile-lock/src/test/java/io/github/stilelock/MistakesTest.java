@@ -53,18 +53,6 @@ class MistakesTest extends WithServer {
   }
 
   @Test
-  void shortenedLeaseIsInTheLogWhenItsCallReturns() throws Exception {
-    try (Stile client = connect(node.addresses());
-        StileLock lock = client.acquire("door", DEFAULTS.withLease(Duration.ofDays(2)))) {
-      assertThat(shortened()).hasSize(1);
-      lock.keep(Duration.ofDays(3));
-      assertThat(shortened()).hasSize(2);
-      lock.keepAsync(Duration.ofDays(4)).get();
-      assertThat(shortened()).hasSize(3);
-    }
-  }
-
-  @Test
   void leaseThatRanOutIsNamed() throws Exception {
     StileLock lock = locks.acquire("door", DEFAULTS.withoutRenewal());
     lock.keep(Duration.ofMillis(250));
