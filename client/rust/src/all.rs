@@ -271,7 +271,11 @@ impl Locks {
     ///
     /// The error has the kind of the first failure, and the messages of all.
     pub async fn release(mut self) -> Result<()> {
-        release::confirmed(release::start(&mut self.0, NEVER)).await
+        let released = release::confirmed(release::start(&mut self.0, NEVER)).await;
+        if released.is_err() {
+            self[0].client.shared().reported().await;
+        }
+        released
     }
 
     async fn run<T, E: From<Error>>(

@@ -13,6 +13,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::event::{Event, Hook};
 use crate::lifelines::Lifelines;
 use crate::machine::{Machine, Settings};
+use crate::reports::Reports;
 use crate::secret::Secret;
 use crate::shared::Shared;
 use crate::transport::{Dial, Tcp};
@@ -220,9 +221,9 @@ impl Builder {
     /// `examples/telemetry.rs` makes metrics and spans for OpenTelemetry of them.
     ///
     /// A wait, and a hold that the program ends, are reported on the caller's thread. The other
-    /// events may come from the thread that renews the leases. So the hook must be quick, and must
-    /// not wait for the client, although it may close it. A panic in it is logged, and has no other
-    /// effect.
+    /// events come from a thread that does nothing else, so they may arrive shortly after
+    /// [`lost`](crate::Lock::lost) has completed. A slow hook delays its caller and later events, but
+    /// no renewal. A panic in it is logged, and has no other effect.
     pub fn on_event(mut self, hook: impl Fn(&Event) + Send + Sync + 'static) -> Self {
         self.hook = Some(Arc::new(hook));
         self
@@ -300,12 +301,13 @@ impl Builder {
             Instant::now
         };
         let settings = self.settings(random)?;
-        let start = |delay| Lifelines::start(&settings, delay, self.tcp.for_client());
+        let reports = Reports::new(self.hook.clone(), runtime.is_none(), dialer.spawn());
+        let log = reports.log.clone();
+        let start = |delay| Lifelines::start(&settings, delay, self.tcp.for_client(), log);
         let lifelines = self.free_after_exit.map(start).transpose().map_err(cannot_start)?;
         let machine = Machine::new(settings);
-        let (fast_release, hook) = (self.fast_release, self.hook.clone());
         let shared =
-            Shared::new(machine, clock, dialer.wall_clock(), fast_release, hook, lifelines);
+            Shared::new(machine, clock, dialer.wall_clock(), self.fast_release, reports, lifelines);
         let connected = shared.call(Machine::connect);
         let driver = Driver::new(Arc::clone(&shared), dialer);
         let thread = match runtime {
@@ -323,6 +325,8 @@ impl Builder {
         };
         let client = Client::new(shared, thread);
         connected.await?;
+        // A server may have refused the client, which only the log tells.
+        client.shared().reported().await;
         Ok(client)
     }
 

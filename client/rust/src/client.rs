@@ -3,8 +3,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crate::driver::is_in_driver;
-use crate::machine::{DELIVER_FOR, Time};
+use crate::machine::{DELIVER_FOR, NEVER, Time};
 use crate::shared::{Call, Shared};
 use crate::{Acquire, Builder, Result};
 
@@ -62,7 +61,8 @@ impl Client {
         Acquire::new(self.clone(), key.as_ref())
     }
 
-    /// Closes the client and all its clones. Waits up to a second for pending releases.
+    /// Closes the client and all its clones. Waits up to a second for pending releases, and up to
+    /// another second for the logger and the [hook](Builder::on_event).
     ///
     /// Stop the work first. Work that goes on for longer than the rest of its lease runs beside the
     /// next holder.
@@ -81,9 +81,8 @@ impl Client {
     /// After the first poll, the client closes even if the future is dropped.
     pub async fn close(&self) {
         self.shared().input(|machine| machine.close(CLOSE_GRACE));
-        if !is_in_driver() {
-            self.shared().closed.wait().await;
-        }
+        self.shared().closed.wait().await;
+        self.shared().reported().await;
     }
 
     pub(crate) fn new(shared: Arc<Shared>, thread: Option<JoinHandle<()>>) -> Self {
@@ -117,7 +116,11 @@ impl fmt::Debug for Client {
 impl Drop for Inner {
     fn drop(&mut self) {
         let grace = if self.thread.is_some() { CLOSE_GRACE } else { DELIVER_FOR };
-        self.shared.input(|machine| machine.close_for_good(grace));
+        let counts = self.shared.input(|machine| {
+            machine.close_for_good(grace);
+            machine.take_counts(NEVER)
+        });
+        counts.into_iter().for_each(|count| self.shared.reports.log.push(log::Level::Warn, count));
         // The process may exit next, which would kill the thread before it sends the releases.
         if let Some(driver) = self.thread.take()
             && driver.thread().id() != thread::current().id()
@@ -125,5 +128,6 @@ impl Drop for Inner {
         {
             _ = driver.join();
         }
+        self.shared.reports.block_until_reported();
     }
 }

@@ -1,6 +1,5 @@
 //! The one task that gives the machine its sockets and its timer.
 
-use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -15,6 +14,7 @@ use tokio::time::{Instant, Sleep};
 
 use crate::Event;
 use crate::machine::{ConnId, Effect, Machine, Stage};
+use crate::queue::run_foreign;
 use crate::shared::{Shared, State};
 use crate::transport::{Dial, Dialling, Preparing, Stream};
 
@@ -24,22 +24,9 @@ const MAX_SLEEP: Duration = Duration::from_secs(60);
 /// A caller that is alone writes a release and its next acquire without waking the driver.
 const OWN_WRITES: u8 = 2;
 
-thread_local! {
-    static IS_IN_DRIVER: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Whether a driver has called the hook or the logger that asks. That driver stands still meanwhile.
-pub(crate) fn is_in_driver() -> bool {
-    IS_IN_DRIVER.get()
-}
-
-/// Marks this thread until it is dropped, also by a panic of the logger. It has the earlier mark.
-struct InDriver(bool);
-
-impl Drop for InDriver {
-    fn drop(&mut self) {
-        IS_IN_DRIVER.set(self.0);
-    }
+/// A waker is foreign code. Its panic must not keep the other callers from hearing of a loss.
+pub(crate) fn wake(caller: Waker) {
+    run_foreign(|| caller.wake());
 }
 
 pub(crate) struct Link {
@@ -153,7 +140,7 @@ impl Driver {
     }
 
     pub fn wake_callers(&mut self) {
-        self.to_wake.drain(..).for_each(Waker::wake);
+        self.to_wake.drain(..).for_each(wake);
     }
 
     pub fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
@@ -255,8 +242,7 @@ impl Driver {
     }
 
     fn apply_effects(&mut self, cx: &Context<'_>) {
-        let _mark = InDriver(IS_IN_DRIVER.replace(true));
-        self.shared.report(self.events.drain(..));
+        self.shared.reports.queue_events(&mut self.events);
         for effect in self.effects.drain(..) {
             match effect {
                 Effect::Prepare { conn, address, listed } => {
@@ -290,7 +276,7 @@ impl Driver {
                     }
                     cx.waker().wake_by_ref();
                 }
-                Effect::Log(level, message) => log::log!(target: "stile_lock", level, "{message}"),
+                Effect::Log(level, message) => self.shared.reports.log.push(level, message),
             }
         }
     }
@@ -313,7 +299,7 @@ impl Drop for Driver {
 
         let cx = &mut Context::from_waker(Waker::noop());
         if !thread::panicking() {
-            self.apply_effects(cx); // The panic may have come from the logger.
+            self.apply_effects(cx);
         }
         if let Some(lifelines) = &shared.lifelines {
             // After a panic, an untie may be missing.
@@ -331,5 +317,9 @@ impl Drop for Driver {
         }
         self.wake_callers();
         _ = shared.closed.set(());
+        if !is_finished {
+            // The runtime has ended, so the process may exit next.
+            shared.reports.block_until_reported();
+        }
     }
 }

@@ -1,6 +1,5 @@
 //! The hook for metrics and traces.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,18 +58,6 @@ impl Event {
 
 pub(crate) type Hook = Arc<dyn Fn(&Event) + Send + Sync>;
 
-impl Shared {
-    /// Calls the hook. The caller must hold no mutex of the client.
-    pub fn report(&self, events: impl IntoIterator<Item = Event>) {
-        let Some(hook) = &self.hook else { return };
-        for event in events {
-            if catch_unwind(AssertUnwindSafe(|| hook(&event))).is_err() {
-                log::error!(target: "stile_lock", "the hook of on_event panicked at {event:?}");
-            }
-        }
-    }
-}
-
 /// A call for locks that the hook hears of. If it is dropped before its end, it was cancelled.
 pub(crate) struct Wait {
     /// The key that the call waits for. Is `None` after the end.
@@ -82,7 +69,7 @@ pub(crate) struct Wait {
 impl Wait {
     /// Returns `None` if the client has no hook.
     pub fn begin(shared: &Arc<Shared>, key: &Arc<str>) -> Option<Self> {
-        shared.hook.as_ref()?;
+        shared.reports.hook.as_ref()?;
         Some(Self { key: Some(Arc::clone(key)), shared: Arc::clone(shared), began: shared.now() })
     }
 
@@ -95,14 +82,14 @@ impl Wait {
         let duration = self.shared.now() - self.began;
         let granted =
             |lock: &Lock| Event::of_lock(EventKind::Wait, &lock.key, lock.token(), duration);
-        self.shared.report(locks.iter().map(granted));
+        self.shared.reports.report(locks.iter().map(granted));
         // Only now may a loss or a hold follow.
         self.shared.input(|machine| locks.iter().for_each(|lock| machine.observe(lock.id)));
     }
 
     fn fail(&mut self, error: Error) {
         let event = Event::new(EventKind::Wait, self.shared.now() - self.began);
-        self.shared.report([Event { key: self.key.take(), error: Some(error), ..event }]);
+        self.shared.reports.report([Event { key: self.key.take(), error: Some(error), ..event }]);
     }
 }
 

@@ -165,10 +165,11 @@ impl Watch {
             if !may_pass {
                 return Err(error);
             }
-            if !(error.awaits_values && self.has_warned_of_values) {
-                log::warn!(target: "stile_lock", "cannot watch: {error}");
-            }
+            let is_repeat = error.awaits_values && self.has_warned_of_values;
             self.has_warned_of_values |= error.awaits_values;
+            if !is_repeat {
+                self.client.shared().warn(format!("cannot watch: {error}")).await;
+            }
             // If the client closes meanwhile, the next request reports that.
             _ = self.client.sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 2);

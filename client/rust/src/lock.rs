@@ -151,7 +151,12 @@ impl Lock {
     pub async fn release(mut self) -> Result<()> {
         let shared = Arc::clone(self.client.shared());
         let released = shared.releasing_call(|machine, call| self.release_as(call, NEVER, machine));
-        released.await.inspect_err(|_| shared.flush())
+        let released = released.await;
+        if released.is_err() {
+            shared.flush();
+            shared.reported().await;
+        }
+        released
     }
 
     pub(crate) fn release_as(&mut self, call: Id, wait: Duration, machine: &mut Machine) {

@@ -85,10 +85,11 @@ impl Acquire {
         period: Duration,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
+        let client = self.client.clone();
         Ok(match self.run_once(period, work).await? {
             Outcome::Ran(output) => Some(output),
             Outcome::Unrecorded(output, error) => {
-                log::warn!(target: "stile_lock", "{error}");
+                client.shared().warn(error.to_string()).await;
                 Some(output)
             }
             Outcome::Skipped(_) | Outcome::Busy => None,
@@ -221,7 +222,7 @@ impl Acquire {
     }
 
     /// Compares a record's end with its lease, which a server has counted. Returns whether it warned.
-    fn warn_of_clock(&self, record: &Record, lease: Duration) -> bool {
+    async fn warn_of_clock(&self, record: &Record, lease: Duration) -> bool {
         let (error, other_cause) =
             match record.until.duration_since(self.client.wall_time() + lease) {
                 Ok(later) => (later, ""),
@@ -229,13 +230,12 @@ impl Acquire {
             };
         let is_far_off = error > MAX_CLOCK_ERROR;
         if is_far_off {
-            log::warn!(
-                target: "stile_lock",
+            let warning = format!(
                 "once {:?}: the clock of this machine or of {:?} is off by {error:.0?}{other_cause}: \
                  check the clocks, or the job may be skipped or repeated",
-                self.key,
-                record.by,
+                self.key, record.by,
             );
+            self.client.shared().warn(warning).await;
         }
         is_far_off
     }
@@ -260,7 +260,7 @@ impl Acquire {
             };
             let record = holder.as_ref().and_then(|holder| Record::parse(&holder.value));
             if let (Some(holder), Some(record), false) = (&holder, &record, has_warned) {
-                has_warned = self.warn_of_clock(record, holder.lease);
+                has_warned = self.warn_of_clock(record, holder.lease).await;
             }
             match holder.map(|holder| (holder.token, record)) {
                 Some((_, Some(record))) if record.until > span.horizon => {

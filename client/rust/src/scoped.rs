@@ -148,22 +148,29 @@ impl Acquire {
             match self.clone().await {
                 Ok(term) => {
                     let (began, work) = (self.client.now(), work.clone());
-                    if let Ok(Err(error)) = unless(term.lost(), async { work(&term).await }).await {
-                        log::warn!(target: "stile_lock", "leader of {:?} failed: {error}", self.key);
-                    }
+                    let warning = match unless(term.lost(), async { work(&term).await }).await {
+                        Ok(Err(error)) => Some(format!("leader of {:?} failed: {error}", self.key)),
+                        _ => None,
+                    };
                     if self.client.now() - began > MAX_LEAD_PAUSE {
                         pause = MIN_LEAD_PAUSE;
                     }
                     if self.client.is_closed() {
                         // The program may exit next. The loss of the lock is no error of a leader.
                         _ = release_after(Result::<()>::Ok(()), &mut [term]).await;
+                    } else {
+                        drop(term);
+                    }
+                    // The next leader must not wait for the log (SPEC.md 13.34).
+                    if let Some(warning) = warning {
+                        self.client.shared().warn(warning).await;
                     }
                 }
                 Err(error) => match error.kind() {
                     ErrorKind::Closed => return Ok(()),
                     _ if error.awaits_values => {
                         if !has_warned_of_values {
-                            log::warn!(target: "stile_lock", "cannot lead yet: {error}");
+                            self.client.shared().warn(format!("cannot lead yet: {error}")).await;
                         }
                         has_warned_of_values = true;
                         pause = pause.min(MAX_LEAD_RETRY);
@@ -171,7 +178,7 @@ impl Acquire {
                     ErrorKind::InvalidInput | ErrorKind::Unsupported => return Err(error),
                     _ if error.is_forbidden() => return Err(error),
                     _ => {
-                        log::warn!(target: "stile_lock", "cannot lead: {error}");
+                        self.client.shared().warn(format!("cannot lead: {error}")).await;
                         pause = pause.min(MAX_LEAD_RETRY);
                     }
                 },

@@ -3,16 +3,16 @@
 use std::pin::Pin;
 use std::process;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::{Instant, SystemTime};
 
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, oneshot};
 
 use crate::driver::Link;
 use crate::error::Result;
-use crate::event::Hook;
 use crate::lifelines::Lifelines;
 use crate::machine::{Id, IdMap, Machine, Time};
+use crate::reports::Reports;
 
 pub(crate) struct Shared {
     /// The zero of the machine's time.
@@ -21,7 +21,7 @@ pub(crate) struct Shared {
     pub closed: SetOnce<()>,
     pub wall_clock: fn() -> SystemTime,
     pub fast_release: bool,
-    pub hook: Option<Hook>,
+    pub reports: Reports,
     pub lifelines: Option<Arc<Lifelines>>,
     /// Is set for a blocking client.
     #[cfg(feature = "blocking")]
@@ -52,7 +52,7 @@ impl Shared {
         clock: fn() -> Instant,
         wall_clock: fn() -> SystemTime,
         fast_release: bool,
-        hook: Option<Hook>,
+        reports: Reports,
         lifelines: Option<Arc<Lifelines>>,
     ) -> Arc<Self> {
         let state = Mutex::new(State {
@@ -68,7 +68,7 @@ impl Shared {
             closed: SetOnce::new(),
             wall_clock,
             fast_release,
-            hook,
+            reports,
             lifelines,
             #[cfg(feature = "blocking")]
             turns: Default::default(),
@@ -145,12 +145,12 @@ impl Shared {
             (has_output && !writes) || machine.has_work() || machine.next_deadline() < *driver_due
         });
         drop(state);
-        // A hold comes before the loss that the answer to its release may reveal.
-        self.report(events);
         let is_written = if writes { self.write() } else { !has_output };
         if let Some(driver) = driver {
             driver.wake();
         }
+        // The hook may hang, so it comes last (SPEC.md 13.34).
+        self.reports.report(events);
         (output, is_written)
     }
 
@@ -171,7 +171,7 @@ impl Shared {
 
     /// Returns the future of a call that the machine has registered.
     pub fn adopt(self: &Arc<Self>, id: Id) -> Call {
-        Call { id, shared: Arc::clone(self), done: false }
+        Call { id, shared: Arc::clone(self), done: false, logged: None }
     }
 }
 
@@ -183,6 +183,8 @@ pub(crate) struct Call {
     pub id: Id,
     shared: Arc<Shared>,
     done: bool,
+    /// Completes when the call's warning is in the log.
+    logged: Option<oneshot::Receiver<()>>,
 }
 
 impl Future for Call {
@@ -190,7 +192,16 @@ impl Future for Call {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let mut state = this.shared.lock();
+        let mut state = loop {
+            if let Some(logged) = &mut this.logged {
+                _ = ready!(Pin::new(logged).poll(cx));
+                this.logged = None;
+            }
+            let mut state = this.shared.lock();
+            let Some(warning) = state.machine.take_warning(this.id) else { break state };
+            drop(state);
+            this.logged = this.shared.queue_warning(warning);
+        };
         let result = state.machine.take_result(this.id);
         this.done |= result.is_some();
         let _old_waker = if this.done {

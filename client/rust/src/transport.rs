@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::address::Address;
 use crate::machine::Plan;
+use crate::queue::{Spawn, spawn_thread};
 use crate::secret::Secret;
 
 /// The limit for a lookup, and for loading the secret.
@@ -42,7 +43,7 @@ impl Stream for tokio_rustls::client::TlsStream<TcpStream> {
 pub(crate) type Preparing = Pin<Box<dyn Future<Output = io::Result<Plan>> + Send>>;
 pub(crate) type Dialling = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
-/// The source of connections. Tests replace the network and the calendar here.
+/// The source of connections. Tests replace the network, the calendar and the threads here.
 pub(crate) trait Dial: Send + 'static {
     fn prepare(&self, address: Address, listed: bool) -> Preparing;
     /// Connects to `peer`, which is one of the IP addresses of `address`.
@@ -50,6 +51,10 @@ pub(crate) trait Dial: Send + 'static {
 
     fn wall_clock(&self) -> fn() -> SystemTime {
         SystemTime::now
+    }
+
+    fn spawn(&self) -> Spawn {
+        spawn_thread
     }
 }
 
@@ -131,10 +136,24 @@ impl Tcp {
         if let Some(tls) = &self.tls {
             let name = address.host.try_into().map_err(io::Error::other)?;
             let failed = |error| io::Error::other(format!("TLS handshake failed: {error}"));
-            return Ok(Box::new(tls.connect(name, stream).await.map_err(failed)?));
+            let tls = tls.clone();
+            let handshake = on_other_thread(async move { tls.connect(name, stream).await });
+            return Ok(Box::new(handshake.await.map_err(failed)?));
         }
         Ok(Box::new(stream))
     }
+}
+
+/// A TLS handshake calls the program's verifier and signer, which may block or panic (SPEC.md 13.34).
+#[cfg(feature = "tls")]
+async fn on_other_thread<T: Send + 'static>(
+    work: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
+    // Dropping this future drops the sender, which ends the work.
+    let (_sender, dropped) = tokio::sync::oneshot::channel::<()>();
+    let runtime = tokio::runtime::Handle::current();
+    let run = move || runtime.block_on(crate::scoped::unless(dropped, work));
+    spawn_blocking(run).await?.map_err(|_| io::ErrorKind::Interrupted)?
 }
 
 impl Dial for Tcp {

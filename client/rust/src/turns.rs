@@ -17,7 +17,7 @@ use std::{io, mem};
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::time::{Sleep, sleep};
 
-use crate::driver::Driver;
+use crate::driver::{Driver, wake};
 
 /// The thread lends the driver after so many answers in a row for a caller that was alone.
 const LEND_AFTER: u32 = 4;
@@ -35,7 +35,7 @@ impl Engine {
     /// Runs the driver until it stops or `is_over` says so. `is_over` wakes the callers.
     fn run(&mut self, mut is_over: impl FnMut(&mut Driver) -> bool) {
         self.runtime.block_on(poll_fn(|cx| {
-            // A panic of the logger drops the driver, which ends all calls. It spares this thread.
+            // A panic drops the driver, which ends all calls. It spares this thread.
             let poll = AssertUnwindSafe(|| {
                 let mut driver = self.driver.take()?;
                 let is_running = driver.poll(cx, self.timer.as_mut()).is_pending();
@@ -95,7 +95,7 @@ impl Turns {
             }
             // The caller must find the engine free when it wakes up.
             drop(slot);
-            callers.into_iter().flatten().for_each(Waker::wake);
+            callers.into_iter().flatten().for_each(wake);
             while self.is_lent.load(SeqCst) && self.is_used.swap(false, SeqCst) {
                 thread::park_timeout(CHECK_EVERY);
             }

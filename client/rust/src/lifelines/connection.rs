@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use std::{io, mem};
 
+use log::Level;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::Notify;
@@ -59,7 +60,7 @@ impl Lifeline {
             let Err(end) = self.attempt(&mut backoff).await;
             let pause = match end {
                 End::Failed(why) => {
-                    log::debug!(target: "stile_lock", "{address}: no lifeline: {why}");
+                    self.all.log.push(Level::Debug, format!("{address}: no lifeline: {why}"));
                     backoff
                 }
                 End::Refused(why) => {
@@ -78,8 +79,8 @@ impl Lifeline {
 
     fn warn_once(&self, why: &str) {
         let effect = "free_after_exit has no effect, so the lease decides after a crash";
-        let warn = || log::warn!(target: "stile_lock", "{}: {effect}: {why}", self.address);
-        self.all.warning.call_once(warn);
+        let warning = format!("{}: {effect}: {why}", self.address);
+        self.all.warning.call_once(|| self.all.log.push(Level::Warn, warning));
     }
 
     /// Tries each IP address, and serves the first lifeline that a node accepts.
@@ -89,7 +90,7 @@ impl Lifeline {
         for peer in plan.peers {
             problem = match self.probe_and_open(peer, plan.secret.as_deref()).await {
                 Ok(connection) => {
-                    log::debug!(target: "stile_lock", "{}: lifeline accepted", self.address);
+                    self.all.log.push(Level::Debug, format!("{}: lifeline accepted", self.address));
                     *backoff = MIN_PAUSE;
                     return connection.serve(&self.check).await;
                 }

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use std::{io, process, thread};
 
+use log::Level;
 use tokio::net::TcpSocket;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{Notify, SetOnce, watch};
@@ -18,6 +19,7 @@ use tokio::task::AbortHandle;
 
 use self::connection::Lifeline;
 use crate::address::Address;
+use crate::logging::Log;
 use crate::machine::Settings;
 use crate::transport::Tcp;
 use crate::wire::Nonce;
@@ -29,6 +31,7 @@ type Untie = (u64, Arc<str>);
 
 pub(crate) struct Lifelines {
     tcp: Tcp,
+    log: Log,
     name: String,
     tie: Nonce,
     delay: Duration,
@@ -54,10 +57,16 @@ struct State {
 }
 
 impl Lifelines {
-    pub fn start(settings: &Settings, delay: Duration, tcp: Tcp) -> io::Result<Arc<Self>> {
+    pub fn start(
+        settings: &Settings,
+        delay: Duration,
+        tcp: Tcp,
+        log: Log,
+    ) -> io::Result<Arc<Self>> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let lifelines = Arc::new(Self {
             tcp,
+            log,
             name: settings.name.clone(),
             tie: Nonce::new(true, &settings.random, 0),
             delay,
@@ -128,11 +137,9 @@ impl Lifelines {
         self.newly_owed.send_replace(());
         if is_too_many {
             self.close();
-            log::warn!(
-                target: "stile_lock",
-                "free_after_exit is off from now on, so the lease decides after a crash: \
-                 no server has confirmed 10,000 detached locks"
-            );
+            let warning = "free_after_exit is off from now on, so the lease decides after a crash: \
+                           no server has confirmed 10,000 detached locks";
+            self.log.push(Level::Warn, warning.into());
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Acquire, Delivery, Effect, Grant, Machine, NEVER, Time, sorted_ids};
+use super::{Acquire, Delivery, Effect, Grant, Machine, NEVER, Owner, Time, sorted_ids};
 use crate::error::{Error, ErrorKind};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -24,6 +24,7 @@ impl Machine {
         if self.stage == Stage::Open {
             self.end_calls();
             self.release_claims();
+            self.scoped = sorted_ids(&self.grants).into_iter().collect();
             self.stage = Stage::Closing(self.now + grace);
         }
     }
@@ -71,18 +72,31 @@ impl Machine {
             && (self.now >= until || (!is_untying && self.is_idle()))
         {
             self.end_grace();
+            self.log_counts(NEVER);
             self.stage = Stage::Closed;
         }
-        if self.stage == Stage::Closed && (self.is_dropped || self.outstanding_for().is_zero()) {
+        if self.stage == Stage::Closed && (self.is_dropped || self.finishes_at() <= self.now) {
             self.stage = Stage::Finished;
         }
         self.stage
     }
 
-    fn is_idle(&self) -> bool {
-        self.deliveries.values().all(Delivery::is_owed)
-            && !self.grants.values().any(Grant::is_scoped)
+    fn is_idle(&mut self) -> bool {
+        !self.has_running_block()
+            && self.deliveries.values().all(Delivery::is_owed)
             && !self.effects.iter().any(|effect| matches!(effect, Effect::Untie { .. }))
+    }
+
+    /// The driver asks after each input, so this never looks twice at a lock that has no block.
+    fn has_running_block(&mut self) -> bool {
+        while let Some(id) = self.scoped.last() {
+            self.count_step();
+            if self.grants.get(id).is_some_and(Grant::is_scoped) {
+                return true;
+            }
+            self.scoped.pop();
+        }
+        false
     }
 
     /// Reports the releases and records that the closing has waited for in vain.
@@ -97,20 +111,52 @@ impl Machine {
 
     /// Returns the time until the count of the last outstanding lock ends.
     pub fn outstanding_for(&self) -> Duration {
-        let held = self.grants.values().filter(|grant| grant.awaits_release(self));
-        let released = self.deliveries.values().map(Delivery::outstanding_until);
-        let last = held.map(|grant| grant.expires).chain(released).max();
+        let last =
+            self.locks_and_releases().filter_map(|owner| self.outstanding_until(owner)).max();
         last.unwrap_or_default().saturating_sub(self.now)
+    }
+
+    fn locks_and_releases(&self) -> impl Iterator<Item = Owner> {
+        let locks = self.grants.keys().copied().map(Owner::Grant);
+        locks.chain(self.deliveries.keys().copied().map(Owner::Delivery))
+    }
+
+    /// Returns when the count of a lock ends, if the lock is outstanding.
+    fn outstanding_until(&self, owner: Owner) -> Option<Time> {
+        self.count_step();
+        let until = match owner {
+            Owner::Grant(id) => self.grants.get(&id).filter(|g| g.awaits_release(self))?.expires,
+            Owner::Delivery(id) => self.deliveries.get(&id)?.outstanding_until(),
+            Owner::Acquire(_) | Owner::Sleep(_) => return None,
+        };
+        (until > self.now).then_some(until)
+    }
+
+    /// Returns when the count of one of the listed locks ends, and drops ended ones from the list.
+    fn next_outstanding(&mut self) -> Option<Time> {
+        loop {
+            let until = self.outstanding_until(*self.outstanding.last()?);
+            if until.is_some() {
+                return until;
+            }
+            self.outstanding.pop();
+        }
     }
 
     pub(super) fn grace_ends(&self) -> Time {
         if let Stage::Closing(until) = self.stage { until } else { NEVER }
     }
 
-    /// Returns when a closed client finishes by itself. That takes a look at every lock, so it is
-    /// no part of [`next_deadline`](Self::next_deadline), which each input asks for.
-    pub fn finishes_at(&self) -> Time {
-        if self.stage == Stage::Closed { self.now + self.outstanding_for() } else { NEVER }
+    /// Returns the earliest time at which a closed client may finish by itself. One outstanding lock
+    /// is enough to tell, so this looks at all locks only when those of the last look have ended.
+    pub fn finishes_at(&mut self) -> Time {
+        if self.stage != Stage::Closed {
+            return NEVER;
+        }
+        if self.next_outstanding().is_none() {
+            self.outstanding = self.locks_and_releases().collect();
+        }
+        self.next_outstanding().unwrap_or(self.now)
     }
 
     /// Ends every remaining call, because the driver is gone.
@@ -123,6 +169,7 @@ impl Machine {
         for id in sorted_ids(&self.calls) {
             self.finish(id, Err(Error::closed().uncertain_if(true)));
         }
+        self.log_counts(NEVER);
         if self.stage != Stage::Finished {
             self.stage = Stage::Orphaned;
         }

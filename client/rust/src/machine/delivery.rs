@@ -183,7 +183,7 @@ impl Delivery {
 
     /// Sends a copy, unless a usable connection still owes the answer to the last one.
     fn send(&mut self, m: &mut Machine) {
-        self.resend_at = m.now + if self.is_owed { RESEND_OWED_EVERY } else { RESEND_EVERY };
+        self.plan_resend(m.now);
         if self.pending.is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
             return;
         }
@@ -194,7 +194,8 @@ impl Delivery {
             Ok(conn) => self.send_on(conn, m),
             Err(Unavailable::Busy(conn)) => {
                 self.conn = Some(conn);
-                m.awaiting_capacity.insert(self.owner());
+                self.resend_at = NEVER;
+                m.await_capacity(conn, self.owner());
             }
             Err(_) if self.is_owed => {}
             Err(_) => {
@@ -202,6 +203,10 @@ impl Delivery {
                 m.awaiting_connection.insert(self.owner());
             }
         }
+    }
+
+    fn plan_resend(&mut self, now: Time) {
+        self.resend_at = now + if self.is_owed { RESEND_OWED_EVERY } else { RESEND_EVERY };
     }
 
     fn send_on(&mut self, conn: ConnId, m: &mut Machine) {
@@ -226,6 +231,9 @@ impl Delivery {
         let is_elsewhere = self.pending.is_none_or(|copy| copy.conn != conn);
         if self.is_release() && is_elsewhere && !self.has_lost_claim(m) {
             m.stop_waiting(self.owner());
+            if self.resend_at == NEVER {
+                self.plan_resend(m.now);
+            }
             self.send_on(conn, m);
         }
     }
@@ -399,7 +407,7 @@ impl Delivery {
         match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
             Err(error) if self.is_unattended(m) && !self.is_quiet => {
-                m.log(log::Level::Warn, error.to_string());
+                m.warn(error.to_string());
                 m.finish(self.id, self.loss.clone().map_or(Ok(()), Err));
             }
             result => m.finish(self.id, self.loss.clone().map_or(result, Err)),

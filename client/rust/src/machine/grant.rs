@@ -253,7 +253,7 @@ impl Grant {
         let is_unheard = self.is_left && !self.is_detached && !m.calls.contains_key(&call);
         match result {
             Err(error) if is_unheard && !self.options.is_claim => {
-                m.log(log::Level::Warn, error.unrecorded(&self.key).to_string());
+                m.warn(error.unrecorded(&self.key).to_string());
             }
             result => m.finish(call, result),
         }
@@ -268,7 +268,7 @@ impl Grant {
         }
         let error = reason.context("lock", &self.key);
         if self.options.renew || m.now >= self.hold_ends() {
-            m.log(log::Level::Warn, error.to_string());
+            m.warn(error.to_string());
         }
         self.fail_calls(|| error.clone(), m);
         self.lost = Some(error);
@@ -351,8 +351,14 @@ impl Grant {
     }
 
     pub(super) fn watch(&mut self, call: Id, m: &Machine) {
-        // A `select!` in a loop abandons one watcher in each round.
-        self.watchers.retain(|watcher| m.calls.contains_key(watcher));
+        // A `select!` in a loop abandons one watcher in each round. The reserve keeps searches rare.
+        if self.watchers.len() == self.watchers.capacity() {
+            self.watchers.retain(|watcher| {
+                m.count_step();
+                m.calls.contains_key(watcher)
+            });
+            self.watchers.reserve(self.watchers.len());
+        }
         self.watchers.push(call);
     }
 
@@ -483,7 +489,10 @@ impl Grant {
                 }
             }
             Err(Unavailable::Unsupported) if !is_finish => self.finish_keep(Err(unsupported()), m),
-            Err(Unavailable::Busy(_)) => _ = m.awaiting_capacity.insert(owner),
+            Err(Unavailable::Busy(conn)) => {
+                keep.retry_at = NEVER;
+                m.await_capacity(conn, owner);
+            }
             Err(_) => {
                 m.pool.demand_all(m.now);
                 m.awaiting_connection.insert(owner);
@@ -509,8 +518,12 @@ impl Grant {
                     self.renewal_lease = keep.lease.unwrap_or(lease);
                     if keep.call.is_none() {
                         self.allow_for_shrinking(lease, end, m.now);
-                    } else if !self.is_left && !self.options.is_claim {
-                        m.warn_if_shortened(&self.key, self.renewal_lease, lease, request.sent);
+                    } else if let Some(call) = keep.call
+                        && !self.is_left
+                        && !self.options.is_claim
+                    {
+                        let asked = self.renewal_lease;
+                        m.warn_if_shortened(call, &self.key, asked, lease, request.sent);
                     }
                     self.whole_lease = self.whole_lease.max(lease.min(self.shortest_unanswered));
                     self.lease = Lease { token, conn, length: lease, start: request.sent };
@@ -581,7 +594,7 @@ impl Grant {
             let pause = if error.is_forbidden() { self.third_of_lease() } else { Duration::ZERO };
             self.renew_not_before = m.now + pause.max(RESEND_EVERY);
             if !self.options.is_claim {
-                m.log(log::Level::Warn, error.to_string());
+                m.warn(error.to_string());
             }
         }
     }

@@ -20,8 +20,9 @@ mod order;
 mod pool;
 mod shortened;
 mod timers;
+mod warnings;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +42,7 @@ use self::order::Order;
 use self::pool::Pool;
 use self::timers::Timers;
 pub(crate) use self::timers::{NEVER, Time};
+use self::warnings::Warnings;
 use crate::Holder;
 use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
@@ -108,6 +110,9 @@ pub(crate) struct Machine {
     pub holders: IdMap<Holder>,
     /// Counts the connections that were lost, fell silent or redirected.
     pub troubles: u64,
+    /// Counts the looks at single operations, so that tests can measure work without a clock.
+    #[cfg(test)]
+    pub steps: std::cell::Cell<u64>,
 
     settings: Settings,
     now: Time,
@@ -121,12 +126,13 @@ pub(crate) struct Machine {
     deliveries: IdMap<Delivery>,
     sleeps: IdMap<Time>,
     awaiting_connection: BTreeSet<Owner>,
-    /// These wait for answers that come at once.
-    awaiting_capacity: BTreeSet<Owner>,
+    /// These wait for answers that come at once, on each full connection.
+    awaiting_capacity: BTreeMap<ConnId, BTreeSet<Owner>>,
     /// These wait for a further connection.
     awaiting_further: BTreeSet<Owner>,
     order: Order,
     long_waits: LongWaits,
+    warnings: Warnings,
     /// The leases of which `warn_if_shortened` has warned.
     shortened: Vec<Duration>,
     /// The call that waits for the first connection.
@@ -135,6 +141,10 @@ pub(crate) struct Machine {
     tokens: TokenSet,
     past_tokens: VecDeque<u64>,
     stage: Stage,
+    /// After the closing: the locks of the blocks that had not ended at the last look.
+    scoped: Vec<Id>,
+    /// After the closing: the locks and releases that were outstanding at the last look.
+    outstanding: Vec<Owner>,
     /// The program has no client and no guard any more.
     is_dropped: bool,
     is_forked: bool,
@@ -148,6 +158,8 @@ impl Machine {
             finished: Vec::new(),
             holders: IdMap::default(),
             troubles: 0,
+            #[cfg(test)]
+            steps: Default::default(),
             now: Time::ZERO,
             counter: 0,
             pool: Pool::new(&settings),
@@ -158,15 +170,18 @@ impl Machine {
             deliveries: IdMap::default(),
             sleeps: IdMap::default(),
             awaiting_connection: BTreeSet::new(),
-            awaiting_capacity: BTreeSet::new(),
+            awaiting_capacity: BTreeMap::new(),
             awaiting_further: BTreeSet::new(),
             order: Order::default(),
             long_waits: LongWaits::new(),
+            warnings: Warnings::default(),
             shortened: Vec::new(),
             connecting: None,
             tokens: TokenSet::default(),
             past_tokens: VecDeque::new(),
             stage: Stage::Open,
+            scoped: Vec::new(),
+            outstanding: Vec::new(),
             is_dropped: false,
             is_forked: false,
             settings,
@@ -224,6 +239,9 @@ impl Machine {
     pub fn forget(&mut self, call: Id) {
         self.calls.remove(&call);
         self.holders.remove(&call);
+        if let Some(warning) = self.take_warning(call) {
+            self.log(log::Level::Warn, warning);
+        }
         self.end_sleep(call);
     }
 
@@ -345,6 +363,10 @@ impl Machine {
         self.settings.retry_for
     }
 
+    pub fn has_locks(&self) -> bool {
+        !self.grants.is_empty()
+    }
+
     pub fn name(&self) -> &str {
         &self.settings.name
     }
@@ -382,6 +404,11 @@ impl Machine {
 
     fn log(&mut self, level: log::Level, message: String) {
         self.effects.push(Effect::Log(level, message));
+    }
+
+    fn count_step(&self) {
+        #[cfg(test)]
+        self.steps.update(|steps| steps + 1);
     }
 
     /// Counts the entries that calls and locks occupy.

@@ -16,8 +16,8 @@ impl Machine {
     /// Returns when [`tick`](Self::tick) has work to do.
     pub fn next_deadline(&self) -> Time {
         let endpoints = self.pool.endpoints.iter().map(Endpoint::due);
-        endpoints
-            .fold(self.timers.next().min(self.grace_ends()).min(self.long_waits.due), Time::min)
+        let logs = self.long_waits.due.min(self.warnings.due());
+        endpoints.fold(self.timers.next().min(self.grace_ends()).min(logs), Time::min)
     }
 
     pub fn has_output(&self) -> bool {
@@ -48,6 +48,7 @@ impl Machine {
             self.notify(owner, Event::Timer);
         }
         self.ask_about_long_waits();
+        self.log_counts(self.now);
         self.resume_awaiting_places();
         for index in 0..self.pool.endpoints.len() {
             if self.pool.endpoints[index].dial_at <= self.now {

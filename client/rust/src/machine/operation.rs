@@ -1,8 +1,6 @@
 //! How the machine stores operations and passes events to them.
 
-use std::collections::BTreeSet;
-
-use super::conn::Request;
+use super::conn::{Conn, ConnId, Request};
 use super::{Acquire, Delivery, Grant, Id, IdMap, Machine, NEVER, Time};
 use crate::address::Address;
 use crate::wire::Reply;
@@ -59,6 +57,7 @@ impl Machine {
         step: impl FnOnce(&mut O, &mut Self) -> T,
     ) -> Option<T> {
         let mut operation = O::table(self).remove(&id)?;
+        self.count_step();
         let was_due = operation.due();
         let output = step(&mut operation, self);
         self.store(operation, was_due);
@@ -95,9 +94,17 @@ impl Machine {
 
     /// Returns whether the owner was waiting for a connection or for capacity.
     pub(super) fn stop_waiting(&mut self, owner: Owner) -> bool {
-        self.awaiting_connection.remove(&owner)
-            | self.awaiting_capacity.remove(&owner)
-            | self.awaiting_further.remove(&owner)
+        let mut was_waiting = self.awaiting_connection.remove(&owner);
+        was_waiting |= self.awaiting_further.remove(&owner);
+        for owners in self.awaiting_capacity.values_mut() {
+            was_waiting |= owners.remove(&owner);
+        }
+        was_waiting
+    }
+
+    /// Queues an operation until the connection has room, falls silent or ends. It needs no timer.
+    pub(super) fn await_capacity(&mut self, conn: ConnId, owner: Owner) {
+        self.awaiting_capacity.entry(conn).or_default().insert(owner);
     }
 
     pub(super) fn resume_awaiting_connection(&mut self, select: impl Fn(&Owner) -> bool) {
@@ -110,16 +117,26 @@ impl Machine {
 
     /// Resumes the operations that may find a place after a change of the connections.
     pub(super) fn resume_awaiting_places(&mut self) {
-        self.resume_in_order(|machine| &mut machine.awaiting_capacity);
-        self.resume_in_order(|machine| &mut machine.awaiting_further);
+        while let Some(owner) = self.next_with_capacity() {
+            self.notify(owner, Event::Resume);
+        }
+        self.resume_awaiting_further();
         self.resume_ready();
     }
 
-    /// Resumes operations until one has to wait for the same thing again.
-    fn resume_in_order(&mut self, waiting: impl Fn(&mut Self) -> &mut BTreeSet<Owner>) {
-        while let Some(owner) = waiting(self).pop_first() {
+    /// Takes the first operation out of the queue of a connection that is not full any more.
+    fn next_with_capacity(&mut self) -> Option<Owner> {
+        self.awaiting_capacity.retain(|_, owners| !owners.is_empty());
+        let is_ready = |id| self.pool.usable(id).is_none_or(Conn::has_room);
+        let (_, owners) = self.awaiting_capacity.iter_mut().find(|(id, _)| is_ready(**id))?;
+        owners.pop_first()
+    }
+
+    /// Resumes operations until one has to wait for a further connection again.
+    fn resume_awaiting_further(&mut self) {
+        while let Some(owner) = self.awaiting_further.pop_first() {
             self.notify(owner, Event::Resume);
-            if waiting(self).contains(&owner) {
+            if self.awaiting_further.contains(&owner) {
                 break;
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Machine, Time};
+use super::{Id, Machine, Time};
 
 /// A program may compute another lease for each call.
 const MAX_WARNINGS: usize = 10;
@@ -11,6 +11,7 @@ impl Machine {
     /// An answer tells only what is left of a lease, so the time since `began` may be missing from it.
     pub(super) fn warn_if_shortened(
         &mut self,
+        call: Id,
         key: &str,
         asked: Duration,
         granted: Duration,
@@ -28,6 +29,6 @@ impl Machine {
             "the node has shortened the lease of {key:?} from {asked:?} to {granted:?}: \
              check its unit, the node's max-lease and the account's limits"
         );
-        self.log(log::Level::Warn, message);
+        self.warn_caller(call, message);
     }
 }

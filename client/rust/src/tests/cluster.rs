@@ -11,9 +11,10 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::table::Table;
-use super::{HOUR, ms};
+use super::{HOUR, ms, threads};
 use crate::address::Address;
 use crate::machine::Plan;
+use crate::queue::Spawn;
 use crate::transport::{Dial, Dialling, Preparing, Stream};
 use crate::{Builder, Client};
 
@@ -289,6 +290,10 @@ pub fn wall_time() -> SystemTime {
 impl Dial for Cluster {
     fn wall_clock(&self) -> fn() -> SystemTime {
         wall_time
+    }
+
+    fn spawn(&self) -> Spawn {
+        threads::spawn
     }
 
     fn prepare(&self, address: Address, _listed: bool) -> Preparing {

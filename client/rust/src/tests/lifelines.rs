@@ -42,7 +42,8 @@ impl Node {
             fast_release: false,
             random: [0; 16],
         };
-        let lifelines = Lifelines::start(&settings, Duration::ZERO, Tcp::default()).unwrap();
+        let log = crate::logging::Log::new(crate::queue::spawn_thread);
+        let lifelines = Lifelines::start(&settings, Duration::ZERO, Tcp::default(), log).unwrap();
         Self { listener, address, lifelines }
     }
 

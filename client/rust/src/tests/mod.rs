@@ -1,5 +1,7 @@
 //! All but the vectors and the lifelines run the whole client on Tokio's paused clock, without sockets.
 
+mod blocked;
+mod bursts;
 mod cancellation;
 mod closing;
 mod cluster;
@@ -22,6 +24,7 @@ mod scoped;
 mod skipping;
 mod stuck;
 mod table;
+mod threads;
 mod values;
 mod vectors;
 mod warnings;

@@ -1,6 +1,7 @@
 //! Tests against real servers. They need `make build` in the repository, OpenSSL and PostgreSQL.
 
 mod behaviours;
+mod blocked;
 mod blocking;
 mod children;
 mod closing;

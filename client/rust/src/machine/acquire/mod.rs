@@ -329,7 +329,7 @@ impl Acquire {
     fn warn_if_shortened(&self, granted: Duration, m: &mut Machine) {
         let is_users = !self.options.is_probe && !self.options.is_claim;
         if let Some(asked) = self.options.lease.filter(|_| is_users) {
-            m.warn_if_shortened(&self.key, asked, granted, self.began);
+            m.warn_if_shortened(self.id, &self.key, asked, granted, self.began);
         }
     }
 

@@ -174,8 +174,7 @@ impl Acquire {
             return;
         }
         if !m.pool.open(conn).has_room() {
-            m.awaiting_capacity.insert(self.owner());
-            return;
+            return m.await_capacity(conn, self.owner());
         }
         if by_rotation && self.is_lock() {
             m.pool.move_cursor_past(conn);
@@ -219,7 +218,7 @@ impl Acquire {
             None => _ = m.awaiting_connection.insert(self.owner()),
             Some(conn) if !self.can_send_barrier(conn, m) => {}
             Some(conn) if conn.requests(&self.key).rev().any(Request::is_barrier) => {}
-            Some(conn) if !conn.has_room() => _ = m.awaiting_capacity.insert(self.owner()),
+            Some(conn) if !conn.has_room() => m.await_capacity(id, self.owner()),
             Some(_) => {
                 let nonce = m.new_nonce();
                 m.pool.open(id).barrier(&self.key, nonce, m.now);

@@ -1,0 +1,165 @@
+//! Foreign code that hangs stops no renewal and hides no loss (SPEC.md 13.34).
+
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
+use std::{env, process, thread};
+
+use rustls::client::ResolvesClientCert;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, RootCertStore, SignatureScheme, crypto::ring};
+use stile_lock::{Builder, ErrorKind, EventKind, Lock, Result};
+use tokio::runtime::Runtime;
+
+use crate::children::secure_node;
+use crate::support::{HOUR, Node, PATIENCE, run};
+
+const SHORT: Duration = Duration::from_millis(50);
+
+/// The lines that the logger has got, each with the name of its thread.
+static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+fn hang() -> ! {
+    loop {
+        thread::park();
+    }
+}
+
+struct Logger;
+
+impl log::Log for Logger {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        let line = format!("{}: {}", thread::current().name().unwrap_or_default(), record.args());
+        if line.contains("hangs") {
+            hang();
+        }
+        LINES.lock().unwrap().push(line);
+    }
+
+    fn flush(&self) {}
+}
+
+/// The second lock needs the client's connections and its timer, while the logger and the hook hang.
+async fn lose_locks(builder: Builder) -> Result<()> {
+    let builder = builder.on_event(|event| {
+        if event.kind == EventKind::Loss {
+            hang();
+        }
+    });
+    let locks = builder.connect().await?;
+    for key in ["hangs/1", "hangs/2"] {
+        let key = format!("{key}/{}", process::id());
+        let work = async |_: &Lock| std::future::pending::<Result<()>>().await;
+        let lost = locks.acquire(key).max_hold(SHORT).run(work).await.unwrap_err();
+        assert_eq!(lost.kind(), ErrorKind::LeaseLost);
+    }
+    locks.close().await;
+    Ok(())
+}
+
+/// The warning of a call has the caller's thread, and so its span.
+fn fail_as_leader(builder: Builder) -> Result<()> {
+    let locks = builder.connect_blocking()?;
+    let mut terms = 0;
+    let lead = || {
+        locks.acquire("leader").lead(|_| {
+            terms += 1;
+            if terms == 1 {
+                return Err("on purpose");
+            }
+            locks.close();
+            Ok(())
+        })
+    };
+    thread::scope(|scope| {
+        let caller = thread::Builder::new().name("caller".into());
+        caller.spawn_scoped(scope, lead).unwrap().join().unwrap()
+    })?;
+    let expected = r#"caller: leader of "leader" failed: on purpose"#;
+    assert!(LINES.lock().unwrap().iter().any(|line| line == expected), "{LINES:?}");
+    Ok(())
+}
+
+/// The next test runs this one as its program, because a process has only one logger.
+#[test]
+#[ignore = "it is a part of other tests"]
+fn program() -> Result<()> {
+    thread::spawn(|| {
+        thread::sleep(PATIENCE);
+        process::abort()
+    });
+    log::set_logger(&Logger).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
+    let builder = Builder::from_env().retry_for(PATIENCE).connect_timeout(PATIENCE);
+    match &*env::var("FORM").unwrap() {
+        "leader" => fail_as_leader(builder),
+        form => {
+            Runtime::new().unwrap().block_on(lose_locks(builder.dedicated_thread(form == "thread")))
+        }
+    }
+}
+
+#[test]
+fn logger_and_hook_that_hang_hold_up_neither_a_loss_nor_the_close() {
+    let node = &Node::start();
+    thread::scope(|scope| {
+        for form in ["thread", "task", "leader"] {
+            let mut command =
+                node.dir.command(env::current_exe().unwrap(), "--ignored blocked::program");
+            command.env_clear().env("STILE_ADDRS", &node.address).env("FORM", form);
+            scope.spawn(move || assert!(run(&mut command).contains("1 passed")));
+        }
+    });
+}
+
+#[test]
+fn hook_that_hangs_in_its_caller_delays_no_release() {
+    let node = Node::start();
+    let builder = node.builder().on_event(|event| {
+        if event.kind == EventKind::Hold {
+            hang();
+        }
+    });
+    let lock = builder.connect_blocking().unwrap().acquire("door").lease(HOUR).lock().unwrap();
+    thread::spawn(|| drop(lock));
+    node.assert_released("door");
+}
+
+/// Tells that it is called, and hangs.
+#[derive(Debug)]
+struct HangingSigner(mpsc::Sender<()>);
+
+impl ResolvesClientCert for HangingSigner {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        _ = self.0.send(());
+        hang()
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+#[test]
+fn tls_handshake_that_hangs_does_not_stop_the_client() {
+    let node = secure_node();
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(node.dir.0.join("ca.pem")).unwrap()).unwrap();
+    let (sender, calls) = mpsc::channel();
+    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
+    let config = ClientConfig::builder_with_provider(ring::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_client_cert_resolver(Arc::new(HangingSigner(sender)));
+    let builder = node.builder().tls(config).connect_timeout(PATIENCE);
+    thread::spawn(|| builder.connect_blocking());
+    // A client has two connections to a single address. Each has a handshake.
+    for _ in 0..2 {
+        calls.recv_timeout(PATIENCE).unwrap();
+    }
+}
