@@ -94,6 +94,8 @@ func TestABurstOfRenewalsSurvivesTheLossOfItsConnections(t *testing.T) {
 	for name, fault := range map[string]func(x *crowd){
 		"reset": func(x *crowd) { x.cut() },
 		"silent": func(x *crowd) {
+			x.mu.Lock()
+			defer x.mu.Unlock()
 			x.conns[0].BlackHole(true)
 			x.conns[1].BlackHole(true)
 		},
