@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import itertools
+from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol, Self
 
 from . import _wire as wire
@@ -513,28 +514,34 @@ class Acquire(Routed):
         """Whether a node that answers pings has left the request unanswered for longer than a search takes."""
         return now - request.sent >= max(RETRY_FOR, self.machine.retry_for or 0) + HELD_BY_SERVER
 
-    def _before(self) -> list[Request]:
+    def _before(self) -> Iterator[Request]:
         """The older unanswered acquires of the key on the same connection."""
-        if self._request is None or self._request.op != b"A":
-            return []
-        queue = self._request.conn.queues[b"A", self.key]
-        return [r for r in queue if r.order < self._request.order]
+        request = self._request
+        if request is None or request.op != b"A":
+            return iter(())
+        return itertools.takewhile(lambda older: older is not request, request.conn.queues[b"A", self.key])
+
+    def _longer_before(self) -> Iterator[Request]:
+        """Those of them whose waits end later. In a burst of calls with the same wait, no call visits the others."""
+        if self._request is None or self._request.latest <= self._deadline:
+            return iter(())
+        return (older for older in self._before() if older.deadline > self._deadline)
 
     def _held_back(self) -> bool:
         """Whether an older request with a longer wait delays the answer."""
-        return not self.tries_once and any(r.deadline > self._deadline for r in self._before())
+        return not self.tries_once and any(self._longer_before())
 
     def _behind(self) -> bool:
         """Whether an older call that a server has queued explains the missing answer."""
         first = self._line.first
         if first is self._place or not (first and first.request and first.request.conn.usable):
             return False
-        return self._request is None or bool(self._before())
+        return self._request is None or any(self._before())
 
     def _waits_for_key(self) -> bool:
         """Whether a try gets no answer until a waiting call of this client has the key (SPEC.md 3.3, 13.17)."""
         if self._request:
-            return any(older.owner and older.deadline > self._deadline for older in self._before())
+            return any(older.owner for older in self._longer_before())
         ahead = self._place.before and self._place.before.request
         if not (ahead and ahead.conn.usable and ahead.deadline > self._deadline):
             return False

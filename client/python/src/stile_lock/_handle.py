@@ -258,9 +258,11 @@ class BaseHold(Guarded):
                 grant.tenure.lost(self._lost_error())
 
     def _report_end(self) -> None:
+        error = None
         for grant in () if self._driver.inherited else self._grants:
             if grant.tenure and not (grant.held and monotonic() < grant.expires):
-                grant.tenure.lost(self._lost_error())
+                error = error or self._lost_error()  # once, since it visits every key of a set
+                grant.tenure.lost(error)
             elif grant.tenure:
                 grant.tenure.ended()
 

@@ -356,6 +356,7 @@ class Delivery(Call):
                 del machine.hurried[self._key]
             for watcher in self.watchers:
                 machine.timers.at(0.0, watcher)
+            self.watchers = ()
 
     def end(self, error: Exception | None) -> bool:
         tenure = self.grant and self.grant.tenure

@@ -35,7 +35,7 @@ class Line(Owner):
         self.first: Place | None = None
         self._last: Place | None = None
         self._idle: list[Place] = []
-        # The requests that are not known to have reached the queue, with their sequence numbers.
+        # The requests that are not known to have reached the queue, with their sequence numbers, oldest call first.
         self._unproven: dict[Conn, dict[Place, int]] = {}
         self._barriers: set[Conn] = set()
         self._advancing = False
@@ -72,7 +72,11 @@ class Line(Owner):
     def sent(self, place: Place, request: Request, now: float) -> None:
         self._withdraw(place)
         place.request, place.parked, place.refused_at = request, False, None
-        self._unproven.setdefault(request.conn, {})[place] = request.order
+        places = self._unproven.setdefault(request.conn, {})
+        in_order = not places or next(reversed(places)) < place
+        places[place] = request.order
+        if not in_order:
+            self._unproven[request.conn] = dict(sorted(places.items(), key=lambda entry: entry[0].number))
         self.advance(now)
 
     def _withdraw(self, place: Place) -> None:
@@ -99,7 +103,7 @@ class Line(Owner):
 
     def clears(self, place: Place, conn: Conn | None, now: float) -> bool:
         """Whether the earlier requests on other connections have reached the queue. If not, it sends barriers."""
-        behind = [c for c, places in self._unproven.items() if c is not conn and any(p < place for p in places)]
+        behind = [c for c, places in self._unproven.items() if c is not conn and next(iter(places)) < place]
         for other in behind:
             if other not in self._barriers and other.usable and other.resumes and other is not place.refused_at:
                 self._barriers.add(other)

@@ -7,7 +7,7 @@ import contextlib
 import gc
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any, Literal
 
@@ -81,19 +81,44 @@ class Loss:
         if self._loop is None or self.cancelled:  # each key of a set reports its own loss
             return
         if self._generator:
-            # Between two items no task is in the block. Cancelling the consumer would end it without a word.
-            self._task = next((task for task in asyncio.all_tasks() if runs(task, self._generator)), None)
-            if self._task is None:
-                self._loop.call_later(LOOK_AGAIN, self._cancel)
-                return
-            self._cancelling = self._task.cancelling()
-        if self._task:
+            search_soon(self._loop, self)
+        elif self._task:
             self.cancelled = self._task.cancel()
+
+    def cancel_generator(self, tasks: dict[FrameType, asyncio.Task[Any]]) -> bool:
+        """Cancels the task that runs the block's generator. Returns False if the search for that task must go on."""
+        if self._generator is None or self.cancelled:
+            return True
+        self._task = tasks.get(self._generator)
+        if self._task is None:
+            return False  # between two items; cancelling the consumer would end it without a word
+        self._cancelling = self._task.cancelling()
+        self.cancelled = self._task.cancel()
+        return True
 
     def leave(self) -> bool:
         """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
         task, self._loop, self._task, self._generator = self._task, None, None, None
         return self.cancelled and task is not None and task.uncancel() <= self._cancelling
+
+
+_unsearched: dict[asyncio.AbstractEventLoop, dict[Loss, None]] = {}
+
+
+def search_soon(loop: asyncio.AbstractEventLoop, loss: Loss) -> None:
+    """A search visits every task, so the locks that are lost at the same time share one."""
+    if loop not in _unsearched:
+        _unsearched[loop] = {}
+        loop.call_soon(lambda: search(loop, list(_unsearched.pop(loop))))
+    _unsearched[loop][loss] = None
+
+
+def search(loop: asyncio.AbstractEventLoop, losses: list[Loss]) -> None:
+    """Cancels the blocks that are in generators, each as soon as a task waits inside it."""
+    tasks = {generator: task for task in asyncio.all_tasks() for generator in generators_of(task)}
+    left = [loss for loss in losses if not loss.cancel_generator(tasks)]
+    if left:
+        loop.call_later(LOOK_AGAIN, search, loop, left)
 
 
 def enclosing_generator() -> FrameType | None:
@@ -107,13 +132,13 @@ def enclosing_generator() -> FrameType | None:
     return None
 
 
-def runs(task: asyncio.Task[Any], generator: FrameType) -> bool:
-    """Whether the task waits inside the generator."""
+def generators_of(task: asyncio.Task[Any]) -> Iterator[FrameType]:
+    """Yields the frames of the generators inside which the task waits."""
     step: Any = task.get_coro()
     while step is not None:
         if inspect.isasyncgen(step):
-            if step.ag_frame is generator:
-                return True
+            if step.ag_frame:
+                yield step.ag_frame
             step = step.ag_await
         elif hasattr(step, "cr_await"):
             step = step.cr_await
@@ -121,7 +146,6 @@ def runs(task: asyncio.Task[Any], generator: FrameType) -> bool:
             step = _wrapped_by(step)
         else:
             break
-    return False
 
 
 def _wrapped_by(step: object) -> object:

@@ -65,7 +65,7 @@ class Machine:
         self._nonce_form = b"%b%d"
         self._nonces = itertools.count(1)
         self.grants: dict[int, Grant] = {}  # held locks, by token
-        self.lost: dict[Grant, None] = {}  # those whose users may still release them, until their counts end
+        self.lost: dict[Grant, None] = OrderedDict()  # their users may still release them, until their counts end
         self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
         self.calls: dict[Call, None] = {}  # all that begin() has started
         self.routed: dict[Routed, None] = {}
@@ -230,8 +230,13 @@ class Machine:
         # A cancel counts too: a server may have granted its acquire.
         if self.grants or any(not delivery.owed or now < delivery.expires for delivery in self.deliveries):
             return True
-        # A grant that is marked as released may belong to a caller that has yet to post its release.
-        return any(self.lifelines or grant.released or not grant.dropped for grant in self.lost)
+        while self.lost:
+            grant = next(iter(self.lost))
+            # A grant that is marked as released may belong to a caller that has yet to post its release.
+            if self.lifelines or grant.released or not grant.dropped:
+                return True
+            del self.lost[grant]  # nobody can release it, and a closed client asks again at each step
+        return False
 
     def close(self, now: float) -> None:
         """Fails every call. The driver should still flush the connections."""

@@ -40,6 +40,8 @@ class SecondTry:
         self._try_again, self._finish = try_again, finish
         self._limit: Timer | None = None
         self._ends = 0.0
+        self._unended = list(releases)  # only the last one is watched, so that the end of each costs no visit
+        self._watched: Delivery | None = None
         self._waits = True  # for the releases or the cancel
         self._cancel: Delivery | None = None
         self._call: Trying | None = None
@@ -51,18 +53,30 @@ class SecondTry:
             cancel.notify = self._decide_soon
         self._ends = now + DELIVER_FOR
         self._limit = self._machine.timers.at(self._ends, self._decide)
-        for release in self._releases:
-            release.watchers += (self._decide,)
         self._decide(now)
 
     def _decide_soon(self) -> None:
         self._machine.timers.at(0.0, self._decide)
 
+    def _watch_next(self) -> bool:
+        """Returns whether a release is still under way."""
+        while self._unended and self._unended[-1].done:
+            self._unended.pop()
+        if self._unended and self._watched is not self._unended[-1]:
+            self._watched = self._unended[-1]
+            self._watched.watchers += (self._decide,)
+        return bool(self._unended)
+
     def _decide(self, now: float) -> None:
+        if not self._waits:
+            return
+        releasing = self._watch_next()
+        if releasing and now < self._ends:
+            return
         came_first = self._request and all(release.preceded(self._request) for release in self._releases)
         cancel = None if came_first else self._cancel
-        pending = any(not release.done for release in self._releases) or (cancel and not cancel.done)
-        if not self._waits or (pending and now < self._ends):
+        pending = releasing or (cancel and not cancel.done)
+        if pending and now < self._ends:
             return
         self._stop_waiting()
         undelivered = any(isinstance(release.error, Undelivered) for release in self._releases)
@@ -81,8 +95,6 @@ class SecondTry:
         self._machine.timers.cancel(self._limit)
         if self._cancel:
             self._cancel.notify = None
-        for release in self._releases:
-            release.watchers = tuple(watcher for watcher in release.watchers if watcher != self._decide)
 
     def _tried_soon(self) -> None:
         self._machine.timers.at(0.0, self._tried)
