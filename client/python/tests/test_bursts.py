@@ -69,6 +69,8 @@ def releases_after_closing(world: World, server: Server, count: int) -> None:
 
 
 def lines_for_each(burst: Callable[[World, Server, int], None], count: int) -> float:
+    lines = 0
+
     def trace(frame: FrameType, event: str, argument: object) -> Any:
         nonlocal lines
         if not frame.f_code.co_filename.startswith(SOURCE):
@@ -76,7 +78,7 @@ def lines_for_each(burst: Callable[[World, Server, int], None], count: int) -> f
         lines += 1
         return trace
 
-    lines, world, earlier = 0, World("s1:1"), sys.gettrace()
+    world, earlier = World("s1:1"), sys.gettrace()
     world.run(0.1)
     sys.settrace(trace)
     try:
