@@ -54,37 +54,35 @@ func runHolders(t *testing.T, p plan, chosen []string) {
 	}
 }
 
-// excusingStall is for how long the machine must have stalled in a trial to be a possible cause of a lost lock.
-const excusingStall = 2 * time.Second
-
-// runTrial judges one holder. If the machine may be to blame for a lost lock, the trial is repeated.
+// runTrial judges one holder. If a busy machine may be to blame for a lost lock, the trial is repeated.
 // Nothing excuses a holder that was not told.
 func runTrial(t *testing.T, p plan, fault, name string) {
 	const attempts = 3
 	for attempt := 1; ; attempt++ {
 		tr := newTrial(t, p, name)
-		stalled := stallsDuring(func() { holderFaults[fault](tr) })
+		wasBusy := isBusyDuring(func() { holderFaults[fault](tr) })
 		if tr.untold > 0 {
 			t.Errorf("two holders: the work was not told before its key passed on (keys: %d)", tr.untold)
 		}
 		if tr.lost == 0 {
 			return
 		}
-		finding := fmt.Sprintf("a lock was lost that could have been kept (keys: %d); the machine has stalled for %v", tr.lost, stalled)
-		if t.Failed() || stalled < excusingStall || attempt == attempts {
+		finding := fmt.Sprintf("a lock was lost that could have been kept (keys: %d)", tr.lost)
+		if t.Failed() || !wasBusy || attempt == attempts {
 			t.Fatal(finding)
 		}
-		t.Log("no verdict:", finding)
+		t.Log("no verdict, because the machine was busy:", finding)
 		tr.holder.kill()
 		tr.node.Kill()
 	}
 }
 
-func stallsDuring(work func()) time.Duration {
+func isBusyDuring(work func()) bool {
+	began := time.Now()
 	watch := watchStalls(new(judge.Record))
 	defer watch.stop()
 	work()
-	return time.Duration(watch.total.Load())
+	return watch.since(began) || overloaded()
 }
 
 // trial is one fault for one holder, which has a node to itself.

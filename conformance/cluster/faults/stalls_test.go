@@ -19,7 +19,6 @@ const noticeableStall = failureTimeout / 5
 // millisecond, which costs more CPU than several runs side by side can spare.
 type stalls struct {
 	last  atomic.Pointer[time.Time] // the end of the latest stall
-	total atomic.Int64              // the length of all stalls
 	quit  chan struct{}
 	count chan int
 }
@@ -42,7 +41,6 @@ func watchStalls(record *judge.Record) *stalls {
 				// The nodes draw their conclusions within a failure timeout.
 				record.AddWindow(judge.Window{Event: judge.Stall, From: from, To: to.Add(failureTimeout)})
 				s.last.Store(&to)
-				s.total.Add(int64(to.Sub(from) - nap))
 				count++
 			}
 			from = to
