@@ -1,6 +1,6 @@
 //! A logger or a hook that hangs stops no renewal and hides no loss (SPEC.md 13.34).
 
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 use std::task::{Context, Wake, Waker};
 use std::time::Instant;
 
@@ -12,6 +12,7 @@ use super::warnings::warnings;
 use super::{HOUR, ms, takes, threads};
 use crate::logging::Log;
 use crate::queue::{Queue, spawn_thread};
+use crate::shared::Shared;
 use crate::{Client, EventKind};
 
 #[tokio::test(start_paused = true)]
@@ -30,6 +31,22 @@ async fn loss_is_reported_before_the_log_and_the_hook_hear_of_it() {
     threads::unblock();
     assert_eq!(warnings(), ["lock \"door\": lost: the server has ended it"]);
     assert_eq!(*heard.lock().unwrap(), [EventKind::Wait, EventKind::Loss, EventKind::Hold]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_is_written_before_its_caller_runs_the_hook() {
+    let (cluster, _) = Cluster::start().await;
+    let shared = Arc::new(OnceLock::<Weak<Shared>>::new());
+    let (own, (sender, has_output)) = (Arc::clone(&shared), mpsc::channel());
+    let builder = Client::builder(ADDRESSES).on_event(move |event| {
+        if event.kind == EventKind::Hold {
+            sender.send(own.wait().upgrade().unwrap().lock().machine.has_output()).unwrap();
+        }
+    });
+    let client = cluster.connect(builder).await;
+    shared.get_or_init(|| Arc::downgrade(client.shared()));
+    drop(client.acquire("door").await.unwrap());
+    assert_eq!(has_output.try_recv(), Ok(false));
 }
 
 #[tokio::test(start_paused = true)]

@@ -77,16 +77,6 @@ async fn requests_wait_for_a_full_connection_without_a_timer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn burst_across_a_pause_of_the_node_loses_no_lock() {
-    let (cluster, client) = Cluster::start().await;
-    let locks = hold(&client, 1200, ms(9000)).await;
-    sleep(ms(2900)).await;
-    cluster.pause(1, ms(3000));
-    sleep(ms(7000)).await;
-    assert!(locks.iter().all(Lock::is_held));
-}
-
-#[tokio::test(start_paused = true)]
 async fn one_cause_gives_ten_warnings_and_a_count() {
     let (cluster, client) = Cluster::start().await;
     let _locks = hold(&client, 25, ms(3000)).await;

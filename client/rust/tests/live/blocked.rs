@@ -12,7 +12,7 @@ use stile_lock::{Builder, ErrorKind, EventKind, Lock, Result};
 use tokio::runtime::Runtime;
 
 use crate::children::secure_node;
-use crate::support::{HOUR, Node, PATIENCE, run};
+use crate::support::{Node, PATIENCE, run};
 
 const SHORT: Duration = Duration::from_millis(50);
 
@@ -114,19 +114,6 @@ fn logger_and_hook_that_hang_hold_up_neither_a_loss_nor_the_close() {
             scope.spawn(move || assert!(run(&mut command).contains("1 passed")));
         }
     });
-}
-
-#[test]
-fn hook_that_hangs_in_its_caller_delays_no_release() {
-    let node = Node::start();
-    let builder = node.builder().on_event(|event| {
-        if event.kind == EventKind::Hold {
-            hang();
-        }
-    });
-    let lock = builder.connect_blocking().unwrap().acquire("door").lease(HOUR).lock().unwrap();
-    thread::spawn(|| drop(lock));
-    node.assert_released("door");
 }
 
 /// Tells that it is called, and hangs.
