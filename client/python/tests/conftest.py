@@ -25,3 +25,9 @@ def node(stile_test_server: Server) -> Server:
 @pytest.fixture
 def stile_node(stile_test_server: Server) -> str:
     return stile_test_server.addresses
+
+
+@pytest.fixture(autouse=True)
+def patient_callers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy machine must not end a caller's wait for its log lines and events."""
+    monkeypatch.setattr("stile_lock._background.WAIT", 60.0)

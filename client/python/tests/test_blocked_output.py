@@ -63,8 +63,6 @@ def background_threads() -> list[threading.Thread]:
 
 @pytest.fixture
 def output(monkeypatch: pytest.MonkeyPatch) -> Iterator[Output]:
-    """A busy machine does not end the wait for this log."""
-    monkeypatch.setattr("stile_lock._background.WAIT", 60.0)
     monkeypatch.setattr("stile_lock._repeats.PERIOD", 600.0)
     monkeypatch.setattr("stile_lock._base.log", logger)
     handler = Output()
