@@ -93,6 +93,7 @@ def test_a_release_in_the_thread_that_dials(node: Server, monkeypatch: pytest.Mo
         monkeypatch.setattr(_dial.Dialler, "_connect", finalizer_first)
         locks._drive().post(lambda machine, now: lock._grant.begin(Keep(lock._grant, 0, None), now))
         assert released.wait(10)
+        node.start()  # or the release would fail after 5 seconds, with a warning in the log of a later test
 
 
 def test_a_release_while_the_caller_uses_the_socket(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
