@@ -60,11 +60,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 // giveBack fails an acquire whose context has ended. A caller that reads its own answer learns of that end only
 // after the grant, which may have come later.
 func (c *Client) giveBack(ctx context.Context, grants ...*machine.Grant) error {
-	c.step(func(m *machine.Machine) {
-		for _, g := range grants {
-			m.Discard(g)
-		}
-	})
+	c.call(context.Background(), func(m *machine.Machine, call *machine.Call) { m.GiveBack(call, grants) })
 	return &Error{Op: "acquire", Key: grants[0].Key(), Outcome: MayHaveHappened, Err: contextError(ctx)}
 }
 

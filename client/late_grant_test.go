@@ -55,3 +55,37 @@ func TestAGrantAfterTheEndOfTheContextIsGivenBack(t *testing.T) {
 		})
 	}
 }
+
+// closingContext ends between the grant and the return of its call, and the program closes the client at once.
+type closingContext struct {
+	unnoticed
+	c *Client
+}
+
+func (c *closingContext) Err() error {
+	err := c.unnoticed.Err()
+	if err != nil {
+		_ = c.c.Close() // always nil
+	}
+	return err
+}
+
+func TestAClosedClientGivesBackAGrantAfterTheEndOfTheContext(t *testing.T) {
+	for _, keys := range [][]string{{"a"}, {"a", "b"}} {
+		virtual(t, func(w *world) {
+			ctx := &closingContext{unnoticed: unnoticed{Context: bg}}
+			d := newNode()
+			w.server("n0:5625", func(c *sconn, r request4) {
+				ctx.hasEnded.CompareAndSwap(false, r.op == opA)
+				d.handle(c, r)
+			}, values)
+			ctx.c = w.client("n0:5625")
+			_, err := ctx.c.AcquireAll(ctx, keys)
+			wantErr(w.t, err, context.Canceled, MayHaveHappened)
+			held, _ := d.left()
+			if held > 0 {
+				w.t.Errorf("%d keys stay held", held)
+			}
+		})
+	}
+}

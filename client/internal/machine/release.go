@@ -82,6 +82,19 @@ func (r *releases) abandon(_ *Call, reason error) {
 // Discard releases a lock that no user has seen, without a wait.
 func (m *Machine) Discard(g *Grant) { g.giveBack() }
 
+// GiveBack is Discard for the grants of a call. A closed client releases them as it does after a block, because it
+// may have to connect again, and the program may exit when the call has returned.
+func (m *Machine) GiveBack(call *Call, all []*Grant) {
+	if m.isClosed() {
+		m.ReleaseAll(call, all, false)
+		return
+	}
+	for _, g := range all {
+		g.giveBack()
+	}
+	m.finish(call, nil)
+}
+
 func (g *Grant) giveBack() {
 	g.end(ErrReleased)
 	g.m.giveBack(g.key, g.token, g.origin)
