@@ -372,3 +372,35 @@ assert waiter.wait(30)
 os._exit(0)
 """
     run(program, stile_node)
+
+
+def test_under_gevent_what_a_handler_starts_goes_on(stile_node: str) -> None:
+    program = f"""
+{GEVENT}
+import gevent, logging, queue, threading, time, stile_lock
+from stile_lock._hubs import _greenlets
+from stile_lock._log import Log
+stile_lock._background.WAIT, stile_lock._hubs.EXIT_CHECKS = 60, 600
+logger, sent = logging.getLogger("stile_lock"), []
+def send():
+    while (message := records.get()) != "last":
+        sent.append(message)
+def handle(record):
+    global records
+    if record.msg == "later":
+        gevent.spawn_later(0.05, sent.append, "later")
+        return
+    if record.msg == "first":
+        records = queue.Queue()
+        threading.Thread(target=send, daemon=True).start()
+    records.put(record.msg)
+logger.addFilter(handle)
+end = time.monotonic() + 30
+for message in ["later", "first", "second", "last"]:
+    Log(logger).tell(logging.WARNING, message)
+    while _greenlets if message == "last" else message not in sent:
+        assert time.monotonic() < end, message
+        time.sleep(0.01)
+Log(logger).tell(logging.WARNING, "first")  # its thread is alive at the exit
+"""
+    run(program, stile_node)

@@ -16,8 +16,9 @@ from collections import deque
 from collections.abc import Callable
 
 from . import _fork as fork
+from . import _hubs as hubs
 from ._interrupt import is_interrupt
-from ._runtime import Waiter, destroy_hub, in_hub, in_own_thread, monotonic, start_thread_soon
+from ._runtime import Waiter, in_hub, in_own_thread, monotonic, start_thread_soon
 
 WAIT = 1.0  # how long a caller waits for a queue, and how long one task may block until no caller waits
 
@@ -134,7 +135,7 @@ class BackgroundQueue:
                 if pid == os.getpid():
                     tasks[0].run()
                 if len(tasks) == 1:  # before the waiters go on: an exit during this step can abort the process
-                    destroy_hub()
+                    hubs.destroy_if_unused()
             if pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
                 threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
         finally:

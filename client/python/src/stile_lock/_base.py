@@ -19,6 +19,7 @@ from datetime import timedelta, tzinfo
 from typing import Any, NamedTuple, NoReturn, Self
 
 from . import _fork as fork
+from . import _hubs as hubs
 from . import _wire as wire
 from ._acquire import ANSWER_GRACE
 from ._address import parse_addresses
@@ -427,6 +428,7 @@ def _warn_of_fork(step: str) -> None:
 
 def _after_fork() -> None:
     fork.end_in_child()
+    hubs.forget_after_fork()
     _process_log.repeats.clear()
     for client in list(_clients):
         client._mutexes.clear()
@@ -450,6 +452,7 @@ def _at_exit() -> None:
         driver.log.repeats.report()
     _process_log.repeats.report()
     lines.wait()
+    hubs.end_at_exit()
 
 
 atexit.register(_at_exit)

@@ -13,6 +13,8 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from . import _hubs as hubs
+
 # Leases run in real time. freezegun replaces time.monotonic in the globals of every module, but not inside a partial.
 monotonic: Callable[[], float] = functools.partial(
     getattr(sys.modules.get("freezegun.api"), "real_monotonic", time.monotonic)
@@ -61,16 +63,9 @@ def start_thread_soon(run: Callable[[], None], name: str) -> None:
             run()
 
     if _gevent():
-        start_thread(run, name)
+        start_thread(functools.partial(hubs.run_thread, run), name)
     else:
         start_helper(start)
-
-
-def destroy_hub() -> None:
-    """Closes the descriptors of gevent's hub for a thread of a client, which would outlast that thread."""
-    gevent = _gevent()
-    if gevent and in_own_thread() and (hub := gevent._hub_local.get_hub_if_exists()):
-        hub.destroy()
 
 
 def call_blocking(function: Callable[[], T]) -> T:
