@@ -84,6 +84,18 @@ func TestBlockedStderrKeepsNoJobRunning(t *testing.T) {
 	}
 }
 
+func TestTheWaitForStderrTakesNoTimeFromTheJob(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--max-lease", "1m") // so that a warning comes before the job
+	began := time.Now()
+	p := beginRedirected(t, "2>"+fullPipe(t), n.env(), strings.Fields("lock k --lease 1h --max-hold 1s -- sleep 60")...)
+	p.end(t, 30*time.Second).result().want(t, 124)
+	took := time.Since(began)
+	if took < 2*time.Second {
+		t.Errorf("a second for the warning and a second for the job took %v", took)
+	}
+}
+
 func TestGrantsWithBlockedOrBrokenStderr(t *testing.T) {
 	t.Parallel()
 	broken := filepath.Join(t.TempDir(), "pipe")

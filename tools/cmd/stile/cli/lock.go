@@ -187,11 +187,11 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 	if len(tokens) > 1 {
 		command.Env = append(command.Env, "STILE_TOKENS="+strings.Trim(fmt.Sprint(tokens), "[]"))
 	}
+	a.log.Flush() // stile's lines come before those of the command, and the lock is renewed meanwhile
 	var endAt time.Time
 	if maxHold > 0 {
 		endAt = time.Now().Add(maxHold)
 	}
-	a.log.Flush() // stile's lines come before those of the command, and the lock is renewed meanwhile
 	return job.Run(command, allLocks[*client.Lock]{lock, locks}, job.Options{
 		EndAt: endAt, Release: release,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,
