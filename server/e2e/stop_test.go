@@ -95,6 +95,16 @@ func clog(n *node) (c *client, lines int) {
 	return c, lines
 }
 
+// clogWithAllAnswers returns only when the node has answered every request. The requests may otherwise still be in
+// the node's kernel, and a stop that has few answers to write ends at once.
+func clogWithAllAnswers(n *node) {
+	n.t.Helper()
+	held := n.state().Held
+	c, _ := clog(n)
+	c.send("A clogged 0 30")
+	n.eventually("the node has served the last request", func(s state) bool { return s.Held > held })
+}
+
 // Who does not read can't hold up a stop beyond its timeout.
 func TestStopWithAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
@@ -103,7 +113,7 @@ func TestStopWithAClientThatDoesNotRead(t *testing.T) {
 	holder.acquire("k", "30")
 	waiter.send("A k 0 30")
 	n.waiting(1)
-	clog(n)
+	clogWithAllAnswers(n)
 	begin := time.Now()
 	n.signal(syscall.SIGTERM)
 	waiter.want("E A k stopping")
@@ -131,7 +141,7 @@ func TestSecondSignalEndsItAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := start(t, "--stop-timeout=1h")
-			clog(n)
+			clogWithAllAnswers(n)
 			n.signal(syscall.SIGTERM)
 			n.waitFor("stiled is stopping")
 			time.Sleep(sameSignal + 50*time.Millisecond)
@@ -152,7 +162,7 @@ func TestSecondSignalEndsItAtOnce(t *testing.T) {
 func TestStopWithoutPatience(t *testing.T) {
 	t.Parallel()
 	n := start(t, "--stop-timeout=0s")
-	clog(n)
+	clogWithAllAnswers(n)
 	begin := time.Now()
 	n.signal(syscall.SIGTERM)
 	if status := n.status(patience); status != 0 || time.Since(begin) > tooLate {
