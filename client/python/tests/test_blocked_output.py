@@ -65,6 +65,7 @@ def background_threads() -> list[threading.Thread]:
 def output(monkeypatch: pytest.MonkeyPatch) -> Iterator[Output]:
     monkeypatch.setattr("stile_lock._repeats.PERIOD", 600.0)
     monkeypatch.setattr("stile_lock._base.log", logger)
+    monkeypatch.setattr("stile_lock._aio.RELEASE_WAIT", 60.0)  # a late answer would cause a warning of its own
     handler = Output()
     logger.addHandler(handler)
     yield handler
