@@ -99,6 +99,23 @@ func TestACallWaitsForItsOwnWarning(t *testing.T) {
 	}
 }
 
+func TestACallThatNoServerHasServedWaitsForTheWarningsAboutConnections(t *testing.T) {
+	virtual(t, func(w *world) {
+		log := &logWriter{before: func() { time.Sleep(300 * time.Millisecond) }}
+		w.server("n0:5625", func(c *sconn, _ request4) {
+			c.s.refuse()
+			c.send("nonsense")
+		})
+		c := w.client("n0:5625", log.option())
+		_, err := c.TryAcquire(bg, "k")
+		if err == nil || log.count("a line that is no answer") == 0 {
+			t.Errorf("TryAcquire has returned %v before its warning", err)
+		}
+		check(t, c.Close())
+		time.Sleep(time.Hour)
+	})
+}
+
 func TestOneCauseGivesTenWarningsAndACount(t *testing.T) {
 	for name, end := range map[string]func(c *Client){
 		"after 10 s": func(*Client) { time.Sleep(11 * time.Second) },

@@ -162,3 +162,17 @@ func TestCloseUntiesAResumedLock(t *testing.T) {
 		w.wantMs("the reset", 990)
 	})
 }
+
+func TestCloseGivesOnlyItsGraceToAReleaseWhoseCallerHasLeft(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:5625", obliging)
+		c := w.client("n0:5625")
+		l := w.must(c, "k")
+		s.script(silent)
+		ctx, cancel := context.WithTimeout(bg, time.Millisecond)
+		defer cancel()
+		wantErr(t, l.Release(ctx), context.DeadlineExceeded, MayHaveHappened)
+		check(t, c.Close())
+		w.wantMs("the closing", 601)
+	})
+}

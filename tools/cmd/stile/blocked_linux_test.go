@@ -84,6 +84,21 @@ func TestBlockedStderrKeepsNoJobRunning(t *testing.T) {
 	}
 }
 
+func TestTheJobWaitsForEarlierWarnings(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--max-lease", "1m")
+	started := filepath.Join(t.TempDir(), "started")
+	began := time.Now()
+	p := beginRedirected(t, "2>"+fullPipe(t), n.env(), "lock", "k", "--lease", "1h", "--", "touch", started)
+	p.end(t, 30*time.Second).result().want(t, 0)
+	info, err := os.Stat(started)
+	noError(t, err)
+	waited := info.ModTime().Sub(began)
+	if waited < 500*time.Millisecond { // it is a second, but the times of files are coarse
+		t.Errorf("the job has started after %v", waited)
+	}
+}
+
 func TestTheWaitForStderrTakesNoTimeFromTheJob(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--max-lease", "1m") // so that a warning comes before the job
