@@ -481,6 +481,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration, couldHideAFault
 	}
 	p.again = false
 	switch left := p.attempt-p.rounds <= attempts; {
+	case isUnsafe(err):
 	case errors.Is(err, errMissed):
 		res.Attempts = append(res.Attempts, err.Error())
 		res.Reason = fmt.Sprintf("this machine was too busy to meet a time of day in %d attempts", p.attempt)

@@ -146,6 +146,16 @@ func (w *World) Fail(expected, seen string) error {
 	return &report.Failure{Expected: w.shorten(expected), Seen: w.shorten(seen)}
 }
 
+// Unsafe is Fail for a step that has seen two holders, or a token that doesn't rise. A busy machine can't explain
+// that, so the scenario is not run again. The step must know that the first holder's lease can't have ended.
+func (w *World) Unsafe(expected, seen string) error { return unsafeFailure{w.Fail(expected, seen)} }
+
+type unsafeFailure struct{ error }
+
+func (u unsafeFailure) Unwrap() error { return u.error }
+
+func isUnsafe(err error) bool { return errors.As(err, new(unsafeFailure)) }
+
 // Expect is Fail unless ok.
 func (w *World) Expect(ok bool, expected, seen string) error {
 	if ok {
