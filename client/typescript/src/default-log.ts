@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { Writable } from "node:stream";
 import { debuglog } from "node:util";
-import { clearTimeout, monotonic, nextTick, setTimeout } from "./clock.js";
+import { clearTimeout, monotonic, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
 import type { Log } from "./log.js";
 
@@ -89,7 +89,8 @@ function printed(): void {
 	if (stderrHandle() && process.stderr.writableLength > 0) {
 		blockedSince = monotonic();
 		// The callback of an empty write tells when the earlier writes are done. A spy on `write` might not pass it on.
-		Writable.prototype.write.call(process.stderr, "", "utf8", printNext);
+		// After a delayed write, libuv tries once more in the same turn, without asking for room. So the next line waits for that.
+		Writable.prototype.write.call(process.stderr, "", "utf8", () => setImmediate(printNext));
 	} else {
 		printNext();
 	}

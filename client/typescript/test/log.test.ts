@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Client, connect, type Lock } from "../src/index.js";
@@ -93,26 +93,41 @@ test("the work of every lost lock is told before the hook or the log runs", asyn
 
 const skip = process.platform !== "linux" && "only Linux tells whether a pipe blocks";
 
-test("a full pipe on stderr stops neither the event loop nor the closing", { skip, timeout: 60_000 }, async (t) => {
-	await using server = await startTestServer();
+/** Runs code whose stderr is a full pipe that blocks. Returns what it prints first, and a function that reads its warnings. */
+async function withFullPipe(t: TestContext, code: string) {
 	const folder = mkdtempSync(join(tmpdir(), "stile-log-"));
 	t.after(() => rmSync(folder, { recursive: true }));
 	const path = join(folder, "stderr");
 	execFileSync("mkfifo", [path]);
 	const pipe = openSync(path, "r+");
-	const code = `
+	const program = `
 		import { spawnSync } from "node:child_process";
-		import { readFileSync, writeSync } from "node:fs";
+		import { readFileSync, readSync, writeSync } from "node:fs";
 		import { setImmediate } from "node:timers/promises";
 		import { defaultLog } from ${source("default-log")};
 		import { connect } from ${source("index")};
-		const flags = () => /flags.*/.exec(readFileSync("/proc/self/fdinfo/2", "latin1"))[0];
-		const locks = connect("${server.address}", ${JSON.stringify(patient)});
 		process.stderr; // Node makes the pipe non-blocking
 		try {
 			for (;;) writeSync(2, "-".repeat(4096));
 		} catch {}
 		spawnSync("true", { stdio: "inherit" }); // and a child makes it block again
+		${code}`;
+	const child = spawn(process.execPath, ["--input-type=module", "-e", program], { stdio: ["ignore", "pipe", pipe] });
+	t.after(() => child.kill("SIGKILL"));
+	const [said] = await once(child.stdout as Readable, "data");
+	const warnings = async () => {
+		const reader = createReadStream(path, { fd: openSync(path, "r") });
+		closeSync(pipe);
+		return (await text(reader)).match(/(?<=StileWarning: ).*/g);
+	};
+	return { said: String(said), warnings };
+}
+
+test("a full pipe on stderr stops neither the event loop nor the closing", { skip, timeout: 60_000 }, async (t) => {
+	await using server = await startTestServer();
+	const code = `
+		const flags = () => /flags.*/.exec(readFileSync("/proc/self/fdinfo/2", "latin1"))[0];
+		const locks = connect("${server.address}", ${JSON.stringify(patient)});
 		const before = flags();
 		for (let i = 0; i < 1006; i++) {
 			defaultLog("warn", "line " + i);
@@ -121,13 +136,22 @@ test("a full pipe on stderr stops neither the event loop nor the closing", { ski
 		await locks.lock("door", () => {});
 		await locks.close();
 		console.log(flags() === before ? "closed" : "stderr has changed");`;
-	const child = spawn(process.execPath, ["--input-type=module", "-e", code], { stdio: ["ignore", "pipe", pipe] });
-	t.after(() => child.kill("SIGKILL"));
-	const [said] = await once(child.stdout as Readable, "data");
-	assert.equal(String(said), "closed\n");
+	const { said, warnings } = await withFullPipe(t, code);
+	assert.equal(said, "closed\n");
+	assert.deepEqual(await warnings(), [...Array.from({ length: 1001 }, (_, i) => `line ${i}`), "5 log lines were dropped"]);
+});
 
-	const reader = createReadStream(path, { fd: openSync(path, "r") });
-	closeSync(pipe);
-	const lines = (await text(reader)).match(/(?<=StileWarning: ).*/g);
-	assert.deepEqual(lines, [...Array.from({ length: 1001 }, (_, i) => `line ${i}`), "5 log lines were dropped"]);
+test("a pipe that takes one line and is full again doesn't stop the event loop", { skip, timeout: 60_000 }, async (t) => {
+	const lines = ["a".repeat(3000), "b".repeat(3000)];
+	const code = `
+		for (const line of ${JSON.stringify(lines)}) {
+			defaultLog("warn", line);
+			await setImmediate();
+		}
+		readSync(2, Buffer.alloc(4096));
+		for (let i = 0; i < 10; i++) await setImmediate();
+		console.log("runs");`;
+	const { said, warnings } = await withFullPipe(t, code);
+	assert.equal(said, "runs\n");
+	assert.deepEqual(await warnings(), lines);
 });
