@@ -46,6 +46,7 @@ func (tr *trial) blockedOutput() {
 	before := tr.stderr.shown.Load()
 	tr.stderr.resume()
 	tr.until("the holder logs the malformed line, without which this fault tests nothing", func() bool { return tr.stderr.shown.Load() > before })
+	tr.until("the holder has written its lines to the end", tr.stderr.isQuiet)
 
 	tr.stderr.stop()
 	link.cut()

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"syscall"
 	"time"
 
@@ -102,6 +103,9 @@ func (tr *trial) judgeKeys(keys []string, tokens []uint64) {
 		isHeld[i] = holder != nil && holder.Token == tokens[i]
 		return err
 	}))
+	if slices.Contains(isHeld, false) {
+		time.Sleep(timeToTell) // a lease may have ended just now
+	}
 	for i := range keys {
 		_, wasTold := tr.holder.told(i)
 		if wasTold || !isHeld[i] {

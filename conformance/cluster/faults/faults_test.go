@@ -70,7 +70,6 @@ func TestFaults(t *testing.T) {
 		runIsolated(t)
 		return
 	}
-	t.Parallel()
 	p := newPlan(t)
 	p.Stiled = *stiledFlag
 	if p.Stiled == "" {
@@ -91,13 +90,14 @@ func TestFaults(t *testing.T) {
 		t.Log("*** LEFT OUT: the clients in other languages than Go. make faults runs them too.")
 	}
 
-	// These faults have no seed. They come before the clusters, which a burst would disturb.
+	// These faults have no seed. They come before the clusters and the other tests, which a burst would disturb.
 	if len(ofHolders) > 0 {
 		t.Run(holdersCluster, func(t *testing.T) { runHolders(t, p, ofHolders) })
 	}
 	if len(chosen) == 0 {
 		return
 	}
+	t.Parallel()
 	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			for _, l := range chosen {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -50,6 +51,13 @@ func openTerminal(t *testing.T) *terminal {
 func (term *terminal) Write(text []byte) (int, error) {
 	term.shown.Add(int64(len(text)))
 	return term.tail.Write(text)
+}
+
+// isQuiet watches the terminal for a moment, and reports whether it has shown nothing.
+func (term *terminal) isQuiet() bool {
+	before := term.shown.Load()
+	time.Sleep(500 * time.Millisecond)
+	return term.shown.Load() == before
 }
 
 // stop does what Ctrl+S does.
