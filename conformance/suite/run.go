@@ -110,9 +110,6 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 	if config.SleepOff == 0 {
 		config.SleepOff = SleepOff
 	}
-	if half.TimeLimit == 0 {
-		half.TimeLimit = time.Minute
-	}
 	run := &report.Run{
 		Suite: CurrentVersion(), Half: half.Name, Title: half.Title, Target: target.Target, Seed: config.Seed,
 		Started: time.Now(), Digest: digest, Selected: config.Tags, Complete: config.Tags == "", Profiles: judged,
@@ -391,21 +388,11 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 			p = nil // another row of a chosen outline
 			return gctx, godog.ErrSkip
 		}
-		if r.half.SlowStart {
-			r.starting <- struct{}{}
-			w.Started = sync.OnceFunc(func() { <-r.starting })
-		}
+		cancel = w.begin(ctx, r.half, p.scenario, r.starting)
 		p.attempt++
-		w.Scenario = p.scenario
 		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, strings.TrimPrefix(string(rune('a'+p.attempt-1)), "a"))
-		limit := r.half.TimeLimit
-		if p.scenario.Has(wallClock) {
-			limit += time.Minute
-		}
-		w.ctx, cancel = context.WithTimeoutCause(ctx, limit, errTimeLimit)
 		p.result.Started, p.result.Prefix, p.result.Steps = time.Now(), w.Prefix, slices.Clone(p.scenario.Steps)
 		late = r.watch.begin()
-		w.start = time.Now()
 		if ctx.Err() != nil {
 			return gctx, w.Stopped()
 		}

@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,9 +38,29 @@ type World struct {
 	fault    error           // from a goroutine; fails the scenario at its next step
 }
 
+// begin starts the scenario's clock, once the scenario may start its program. The result ends its Context.
+func (w *World) begin(ctx context.Context, half Half, s *Scenario, starting chan struct{}) (cancel context.CancelFunc) {
+	if half.SlowStart {
+		starting <- struct{}{}
+		w.Started = sync.OnceFunc(func() { <-starting })
+	}
+	limit := cmp.Or(half.TimeLimit, time.Minute)
+	if s.Has(wallClock) {
+		limit += time.Minute
+	}
+	w.Scenario, w.start = s, time.Now()
+	w.ctx, cancel = context.WithTimeoutCause(ctx, limit, errTimeLimit)
+	return cancel
+}
+
 // Context ends when the run is interrupted or the scenario's time is over.
-// Whatever waits must end with it.
-func (w *World) Context() context.Context { return w.ctx }
+// Whatever waits must end with it. It panics if neither [Run] nor [Godog] has made the World.
+func (w *World) Context() context.Context {
+	if w == nil || w.ctx == nil {
+		panic("Stile's steps need a World of the suite: pass your godog.TestSuite to suite.Godog instead of calling Half.Register")
+	}
+	return w.ctx
+}
 
 // Now is the time since the scenario began, on the monotonic clock.
 func (w *World) Now() time.Duration { return time.Since(w.start) }
@@ -51,7 +72,7 @@ func (w *World) Sleep(d time.Duration) error {
 	select {
 	case <-t.C:
 		return nil
-	case <-w.ctx.Done():
+	case <-w.Context().Done():
 		return w.Stopped()
 	}
 }
