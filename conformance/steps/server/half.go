@@ -170,6 +170,9 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 }
 
 func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
+	if w == nil {
+		w = &suite.World{} // whose Context tells the caller what to do instead
+	}
 	s := &scenario{
 		w: w, t: t, conns: map[string]*client{}, web: map[string]*webRequest{},
 		asks: map[place]ask{}, grants: map[place]grant{}, freed: map[string]time.Duration{},
