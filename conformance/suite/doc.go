@@ -24,6 +24,7 @@
 //
 // Run runs it. In cmd/stile-conformance a half is a kong command whose Run
 // makes the Half and calls common.run; main.go says where to add one.
+// [Godog] adds a half to a godog.TestSuite of your own instead.
 //
 // # A scenario
 //
