@@ -264,7 +264,8 @@ func (t *testee) granted(held context.Context, r request, lock *client.Lock) rep
 	t.locks[r.ID] = lock
 	t.mu.Unlock()
 	context.AfterFunc(held, func() {
-		if errors.Is(context.Cause(held), client.ErrLeaseLost) {
+		cause := context.Cause(held)
+		if errors.Is(cause, client.ErrLeaseLost) || errors.Is(cause, client.ErrClosed) {
 			t.write(reply{"event": "lost", "lock": r.ID})
 		}
 	})
