@@ -165,7 +165,7 @@ Feature: A client knows until when it holds a lock
       And Ann is told that the lock is lost, no later than 1 s after the A was read
       When 0.3 s pass
       And that request is answered "K door 101 20"
-      Then no server receives "R door *" for 1 s
+      Then the client does not release Ann's lock for 1 s
       And Ann does not hold the lock
 
     @C-13.11-only-the-user @keep @safe @must
@@ -177,7 +177,7 @@ Feature: A client knows until when it holds a lock
       And Ann holds door
       When Ann keeps the lock with a lease of 30 s
       Then Ann's keep ends with not_held
-      And no server receives "R door *" for 1 s
+      And the client does not release Ann's lock for 1 s
 
     @C-13.11-granted-lease @core @safe @must @timed
     Scenario: The lease that was granted counts, not the one that was asked for

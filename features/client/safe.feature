@@ -155,19 +155,26 @@ Feature: A client with one connection never gives a lock two holders
       And Ann was not told that the lock is lost
 
     @C-13.11-unconfirmed @keep
-    Scenario Outline: Only the answer K extends the count
+    Scenario Outline: A keep without the answer K neither extends the count nor releases the lock
+      A client may wait for seconds before it gives up on an answer.
       Given server 1 <fails>
+      And 1 more server
+      And server 2 answers each K with "M K KEY ADDR1"
       And the client is given server 1
       And Ann holds door with a lease of 10 s
-      When Ann keeps the lock with a lease of 600 s
+      When 1 s passes
+      And Ann keeps the lock with a lease of 600 s
       Then server 1 receives "K door 101 600"
-      And the client now says that Ann's lock has no more than 10 s left
+      And the client now says that Ann's lock has no more than 9 s left
+      And the client does not release Ann's lock for <watched> s
 
       Examples:
-        | name       | fails                                   |
-        | unanswered | leaves each K unanswered                |
-        | lost       | resets the connection on each K         |
-        | refused    | answers each K with "E K KEY no-active" |
+        | name         | fails                                     | watched |
+        | unanswered   | leaves each K unanswered                  | 5       |
+        | lost         | resets the connection on each K           | 0.2     |
+        | refused      | answers each K with "E K KEY no-active"   | 0.2     |
+        | unknown-code | answers each K with "E K KEY frobnicated" | 0.2     |
+        | moved        | answers each K with "M K KEY ADDR2"       | 0.2     |
 
     @C-13.11-capped @keep
     Scenario: A keep that was lost with its connection caps the count, whether it is sent again or not
@@ -203,6 +210,44 @@ Feature: A client with one connection never gives a lock two holders
       Then server 1 receives "R door 101"
       And Ann does not hold the lock
 
+    @C-13.11-release-failed @core
+    Scenario Outline: A lock is not held again after its release has failed
+      The user's work has stopped, and a copy of the release may still free the key.
+      Given server 1 <fails>
+      And 1 more server
+      And server 2 answers each R with "M R KEY ADDR1"
+      And the client is given server 1
+      And Ann holds door
+      When Ann releases the lock
+      Then server 1 receives "R door 101"
+      When Ann's release has ended, or waits on
+      Then Ann does not hold the lock
+
+      Examples:
+        | name         | fails                                     |
+        | unanswered   | leaves each R unanswered                  |
+        | unknown-code | answers each R with "E R KEY frobnicated" |
+        | moved        | answers each R with "M R KEY ADDR2"       |
+
+    @C-13.11-each-lock @core @timed
+    Scenario Outline: Each of several locks is lost when its own lease ends
+      The two locks that end are neither the oldest nor the newest, and the younger of the two ends first.
+      Given the client is given server 1
+      And Ann holds door
+      And Bob holds gate with a lease of 2 s
+      And Cid holds hatch with a lease of 1.5 s
+      And Dan holds window
+      When <meanwhile>
+      Then Cid does not hold the lock once its lease has ended
+      And Cid is told that the lock is lost
+      And Bob does not hold the lock once its lease has ended
+      And Bob is told that the lock is lost
+
+      Examples:
+        | name         | meanwhile             |
+        | all-held     | 0.1 s pass            |
+        | one-released | Dan releases the lock |
+
     @C-13.11-own-token @keep @timed
     Scenario: A caller who has lost a lock does not touch the next grant of its key
       Given the client is given server 1
@@ -229,18 +274,37 @@ Feature: A client with one connection never gives a lock two holders
       Then Ann's release succeeds
       And a server has confirmed "R door 101"
 
-  Rule: 13.31 Closing releases no lock
+  Rule: 13.31 Closing releases no lock, and tells each holder of the loss
 
     @C-13.31-held @core @timed
-    Scenario: A closed client leaves its lock to the lease, and tells the holder in time
-      The holder's work may still be running.
+    Scenario: A closed client leaves its locks to their leases, and tells each holder in time
+      The holders' work may still be running, and need not ask whether its lock is held.
       Given the client is given server 1
       And Ann holds door with a lease of 1.5 s
+      And Bob holds gate with a lease of 1.5 s
       When the client is closed
-      Then Ann's lock has ended with the closing, or she is told no later than 1.5 s after the A was read
-      When 0.5 s pass
-      Then no server has received "R door *"
-      And no server has received "C door *"
+      Then the client does not release Ann's lock for 0.5 s
+      And Ann is told that the lock is lost, no later than 1.5 s after the A was read
+      And Bob is told that the lock is lost, no later than 1.5 s after the A was read
+      And the client does not release Bob's lock for 0.2 s
+      And no server has received "C * *"
+
+    @C-13.31-renewed @keep @needs-renew @timed
+    Scenario: Closing stops the renewal of a lock, and still tells the holder in time
+      Given server 1 leaves each K unanswered
+      And the client is given server 1
+      And Ann holds door with a lease of 2 s that the client renews
+      When the client is closed
+      Then the client does not release Ann's lock for 0.5 s
+      And Ann is told that the lock is lost, no later than 2 s after the A was read
+
+    @C-13.31-block @core @needs-enter @timed
+    Scenario: The work of a block is told in time, although its client was closed
+      Given server 1 leaves each K unanswered
+      And the client is given server 1
+      And Ann is in a block for "door" with a lease of 2 s
+      When the client is closed
+      Then Ann is told that the lock is lost, no later than 2 s after the A was read
 
   Rule: 13.32 Renewal in the background keeps a lock, or tells of its loss
 
@@ -263,6 +327,19 @@ Feature: A client with one connection never gives a lock two holders
         | name  | has the key              |
         | block | is in a block for "door" |
 
+    @C-13.32-renews-each @keep @needs-renew @timed
+    Scenario: Each of several locks is renewed or lost on its own
+      The renewals of two locks do nothing for a third lock, and go on after its loss.
+      Given the client is given server 1
+      And Ann holds door with a lease of 2 s that the client renews
+      And Bob holds gate with a lease of 1.2 s
+      And Cid holds hatch with a lease of 2 s that the client renews
+      Then Bob does not hold the lock once its lease has ended
+      And Bob is told that the lock is lost
+      When 2 s pass
+      Then each K of "door" came within 2 s of the request before, and so did this moment
+      And each K of "hatch" came within 2 s of the request before, and so did this moment
+
     @C-13.32-renewal-counts @keep @needs-renew
     Scenario: A renewal is counted like any keep
       The count is 99 % of the 100 s in the answer, less the half second that the answer took.
@@ -281,7 +358,26 @@ Feature: A client with one connection never gives a lock two holders
       And Ann holds door with a lease of 3 s that the client renews
       Then server 1 receives "K door 101 *"
       And Ann is told that the lock is lost, at once
-      And no server receives "R door *" for 0.5 s
+      And the client does not release Ann's lock for 0.5 s
+
+    @C-13.32-renewal-fails @keep @needs-renew @timed
+    Scenario Outline: A lock whose renewals all fail is lost with its first lease, and is not released
+      The holder's work may still be running.
+      Given server 1 <fails>
+      And 1 more server
+      And server 2 answers each K with "M K KEY ADDR1"
+      And the client is given server 1
+      And Ann holds door with a lease of 1.5 s that the client renews
+      Then Ann does not hold the lock once its lease has ended
+      And Ann is told that the lock is lost
+      And the client does not release Ann's lock for <watched> s
+
+      Examples:
+        | name         | fails                                     | watched |
+        | unanswered   | leaves each K unanswered                  | 4.5     |
+        | refused      | answers each K with "E K KEY no-active"   | 0.2     |
+        | unknown-code | answers each K with "E K KEY frobnicated" | 0.2     |
+        | moved        | answers each K with "M K KEY ADDR2"       | 0.2     |
 
     @C-13.32-renewal-unanswered @keep @needs-renew @timed
     Scenario Outline: When renewals get no more answers, the lock is lost with the lease of the last one that did

@@ -694,11 +694,21 @@ func (l *lock) arm() {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
+	if l.c.f.OneTimer {
+		l.c.stopTimers()
+	}
 	l.timer = time.AfterFunc(time.Until(l.expires), func() {
 		l.c.mu.Lock()
 		defer l.c.mu.Unlock()
 		l.lose()
 	})
+}
+
+// stopTimers leaves the loss of each lock unreported.
+func (c *Client) stopTimers() {
+	for _, l := range c.locks {
+		l.timer.Stop()
+	}
 }
 
 func (l *lock) lose() {
@@ -746,6 +756,9 @@ func (l *lock) releaseGrant(ctx context.Context) *failure {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
+	if c.f.ReleaseStopsTimers {
+		c.stopTimers()
+	}
 	c.mu.Unlock()
 	over := make(chan *failure, 1)
 	sending := context.Background()
@@ -756,7 +769,7 @@ func (l *lock) releaseGrant(ctx context.Context) *failure {
 		d := &delivery{op: "R", key: l.key, arg: l.token, origin: l.origin, l: l}
 		f := c.deliver(sending, d)
 		c.mu.Lock()
-		l.seemsHeld = false
+		l.seemsHeld = c.f.HeldAgain && f != nil
 		c.mu.Unlock()
 		over <- f
 		for f != nil && f.kind == "undelivered" && !c.f.NothingOwed && time.Now().Before(l.expires) && sending.Err() == nil {
@@ -993,6 +1006,9 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 		end := l.expires
 		r := n.send("K", l.key, fmt.Sprintf("K %s %s %s", l.key, l.token, text(lease)), make(chan answer, 1))
 		r.token = l.token
+		if c.f.ReleasesUnanswered {
+			time.AfterFunc(3*time.Second, func() { l.releaseIfUnanswered(r) })
+		}
 		c.mu.Unlock()
 		movesOn := c.wait(end, ctx.Done(), func() bool {
 			return len(r.answer) > 0 || n.silent && c.next(new(int), func(n *conn) bool { return n.keep }) != nil
@@ -1014,6 +1030,12 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 				c.refusedBy(avoid, n)
 				time.Sleep(50 * time.Millisecond)
 				continue
+			case x.field(0) == "M" && c.f.RedirectRenews:
+				c.mu.Lock()
+				l.expires = r.sent.Add(counted(l.lease, false))
+				l.arm()
+				c.mu.Unlock()
+				return nil
 			case x.field(0) == "K":
 				c.mu.Lock()
 				if l.lease = duration(x.field(3)); c.f.KeepsAsAsked {

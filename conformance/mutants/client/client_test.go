@@ -67,6 +67,7 @@ func TestSafeCatchesTheUnsafe(t *testing.T) {
 		"lease-counted-from-the-read", "keep-counted-from-the-read", "no-margin", "no-margin-for-a-keep", "lease-as-asked", "keep-as-asked",
 		"count-raised-by-sending", "keep-not-held-ignored", "any-answer-grants", "answers-by-order", "a-read-is-a-line", "late-grant-stays",
 		"keys-unchecked", "close-releases", "never-renews", "work-not-told", "failed-work-keeps-the-lock", "same-nonces",
+		"redirect-renews", "releases-the-unanswered", "held-again", "one-timer", "release-stops-timers", "close-stops-timers", "renews-the-newest",
 	} {
 		m := Mutants[slices.IndexFunc(Mutants, func(m Mutant) bool { return m.Name == name })]
 		if !slices.ContainsFunc(all, func(s *suite.Scenario) bool { return s.Selected(m.Fails[0] + "&&@safe&&@must") }) {

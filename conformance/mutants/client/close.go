@@ -18,6 +18,11 @@ func (d *driver) close(c *Client) {
 	d.mu.Unlock()
 	c.mu.Lock()
 	outstanding := slices.DeleteFunc(locks, func(l *lock) bool { return l == nil || l.released || l.lost || l.detached })
+	if d.f.CloseStopsTimers {
+		for _, l := range outstanding {
+			l.lost = true
+		}
+	}
 	c.mu.Unlock()
 	switch {
 	case len(outstanding) == 0:

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -54,6 +55,16 @@ func (l *lock) abandon(r *request, lease time.Duration) {
 			l.expires = r.sent.Add(counted(duration(x.field(3)), false))
 			l.arm()
 		}
+	}
+}
+
+// releaseIfUnanswered releases the lock if its keep is still pending, although its work may be running.
+func (l *lock) releaseIfUnanswered(keep *request) {
+	c := l.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.Contains(keep.c.order, keep) {
+		c.giveBack(l.key, l.token, keep.c)
 	}
 }
 

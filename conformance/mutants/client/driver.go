@@ -242,7 +242,11 @@ func (d *driver) renew(ctx context.Context, id int, l *lock, lease time.Duration
 		}
 		d.mu.Lock()
 		_, had := d.locks[id]
+		_, hasNewer := d.locks[id+1]
 		d.mu.Unlock()
+		if hasNewer && d.f.RenewsTheNewest {
+			return
+		}
 		if !had && !d.f.RenewsTheForgotten || l.keep(context.Background(), lease) != nil {
 			return
 		}

@@ -112,9 +112,16 @@ type Faults struct {
 	KeepsOverlap       bool // and each answer sets the count
 	HeldUntilAnswered  bool // although its release was sent
 	TokenOfTheKey      bool // a keep or a release takes the token of the key's latest grant
+	RedirectRenews     bool // M to a keep counts like K
+	ReleasesUnanswered bool // a lock whose keep has no answer after 3 s
+	HeldAgain          bool // after its release has failed
+	OneTimer           bool // for all locks, so only the newest is reported as lost
+	ReleaseStopsTimers bool // of all locks
+	CloseStopsTimers   bool // and reports no loss
 
 	// Renewal and blocks: 13.32.
 	NeverRenews         bool
+	RenewsTheNewest     bool // and no other lock
 	RenewsByTheAsked    bool // after a third of the lease that it asked for
 	EntersWithoutGrant  bool
 	WorkNotTold         bool

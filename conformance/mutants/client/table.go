@@ -261,4 +261,11 @@ var Mutants = []Mutant{
 	{Name: "work-not-told", Clause: "13.32", Faults: Faults{WorkNotTold: true}, Fails: []string{"C-13.32-work-is-told"}},
 	{Name: "block-hides-the-loss", Clause: "13.32", Faults: Faults{BlockHidesTheLoss: true}, Fails: []string{"C-13.32-work-is-told"}},
 	{Name: "failed-work-keeps-the-lock", Clause: "13.32", Faults: Faults{FailedWorkKeepsLock: true}, Fails: []string{"C-13.32-block-releases/fails"}},
+	{Name: "redirect-renews", Clause: "13.11", Faults: Faults{RedirectRenews: true}, Fails: []string{"C-13.11-unconfirmed/moved"}},
+	{Name: "releases-the-unanswered", Clause: "13.11", Faults: Faults{ReleasesUnanswered: true}, Fails: []string{"C-13.11-unconfirmed/unanswered"}},
+	{Name: "held-again", Clause: "13.11", Faults: Faults{HeldAgain: true}, Fails: []string{"C-13.11-release-failed"}},
+	{Name: "one-timer", Clause: "13.11", Faults: Faults{OneTimer: true}, Fails: []string{"C-13.11-each-lock/all-held"}},
+	{Name: "release-stops-timers", Clause: "13.11", Faults: Faults{ReleaseStopsTimers: true}, Fails: []string{"C-13.11-each-lock/one-released"}},
+	{Name: "close-stops-timers", Clause: "13.31", Faults: Faults{CloseStopsTimers: true}, Fails: []string{"C-13.31-held"}},
+	{Name: "renews-the-newest", Clause: "13.32", Faults: Faults{RenewsTheNewest: true}, Fails: []string{"C-13.32-renews-each"}},
 }

@@ -53,7 +53,6 @@ func (s *scenario) registerCalls(sc *godog.ScenarioContext) {
 	step(sc, who+` is told that the lock is lost, at once`, s.toldLost)
 	step(sc, who+` is told that the lock is lost, no later than ([\d.]+) s after the ([AK]) was read`, s.toldLostBy)
 	step(sc, who+` was not told so before ([\d.]+) s after the A was read`, s.notToldBefore)
-	step(sc, who+` does not hold the lock`, s.doesNotHold)
 	step(sc, who+`'s lock ends no later than ([\d.]+) s after (that answer|the A was read|the K was read)`, s.endsNoLater)
 	step(sc, who+`'s lock ends no sooner than ([\d.]+) s after that answer`, s.endsNoSooner)
 	step(sc, `the text of the error has the address of each server`, s.listsAddresses)
@@ -587,14 +586,6 @@ func (s *scenario) isHeld(name string) (bool, error) {
 	}
 	s.note(c, r, at)
 	return *r.Held, nil
-}
-
-func (s *scenario) doesNotHold(name string) error {
-	held, err := s.isHeld(name)
-	if err != nil {
-		return err
-	}
-	return s.w.Expect(!held, name+" not to hold the lock", "the client says that it is held")
 }
 
 func (s *scenario) lockEnd(name string) (time.Duration, error) {

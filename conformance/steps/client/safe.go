@@ -27,7 +27,7 @@ func (s *scenario) registerSafe(sc *godog.ScenarioContext) {
 	step(sc, who+` has the lock, or the client gives the grant (\d+) back`, s.hasOrGivesBack)
 	step(sc, `the client cancels the nonce of the first A, if it has one`, s.cancelsFirstNonce)
 	step(sc, who+`'s acquire has ended, or waits on`, s.mayEnd)
-	step(sc, who+`'s lock has ended with the closing, or she is told no later than ([\d.]+) s after the A was read`, s.endsAfterClosing)
+	step(sc, who+`'s release has ended, or waits on`, s.releaseMayEnd)
 	step(sc, who+`'s keep has ended`, s.keepHasEnded)
 	step(sc, `the client now says that `+who+`'s lock has no more than ([\d.]+) s left`, s.nowCountsNoMore)
 	step(sc, `each K of "(.*)" came within ([\d.]+) s of the request before, and so did this moment`, s.renewedInTime)
@@ -95,13 +95,13 @@ func (s *scenario) mayEnd(name string) error {
 	return err
 }
 
-// endsAfterClosing needs no event if the lock has ended at once, because a library may call that cause by another name.
-func (s *scenario) endsAfterClosing(name, lease string) error {
-	held, err := s.isHeld(name)
-	if err != nil || !held {
-		return err
+// releaseMayEnd gives a client the time to send all copies of a release, and to wait for the last answer (SPEC.md 13.12).
+func (s *scenario) releaseMayEnd(name string) error {
+	_, _, err := s.await(s.caller(name).calls["release"], suite.CopiesOver+suite.Answer)
+	if errors.Is(err, errNoReply) {
+		return nil
 	}
-	return s.toldLostBy(name, lease, "A")
+	return err
 }
 
 // cancelled reports whether the client has cancelled the nonce of an acquire.
