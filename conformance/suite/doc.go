@@ -48,6 +48,7 @@
 //	@alone       does not run beside other scenarios
 //	@wall-clock  waits up to a minute for a time of day: starts first, and has
 //	             that minute in addition to the half's TimeLimit
+//	@long        takes half a minute: starts first, and has a minute more, too
 //	@needs-X     X a profile: left out where X is not judged. Any other X: left
 //	             out where the half's Target.Absent has X, and "not judged" where
 //	             its Target.Missing has it, with that reason
@@ -61,14 +62,14 @@
 //     wrong. Both texts are in words of the specification, about one thing.
 //     A refused connection, silence, a bad line are the target's doing, too.
 //   - w.NotJudged(reason): nothing can be said about the target.
-//   - w.Missed(what): a time of day was missed, and the scenario runs again.
+//   - w.Missed(what): a time of day was missed or a node stalled, and the scenario runs again.
 //   - any other error, a panic, a step that is not defined: trouble of the
 //     suite itself, which is reported as not judged, and as what it is.
 //
 // A goroutine that judges beside the steps calls w.Fault(w.Fail(...)).
 //
 // World provides the clock (Now, Sleep), the transcript (Sent, Received, Note),
-// unique keys (Key), and Cleanup. Sleep and Context end on Ctrl+C and at the
+// unique keys (Key), the Seed, and Cleanup. Sleep and Context end on Ctrl+C and at the
 // half's TimeLimit; the step then returns w.Stopped(). Cleanups run in reverse
 // order, even after Ctrl+C. Use them, not After hooks, to kill children, close
 // listeners and release locks.

@@ -89,7 +89,7 @@ type godogRun struct {
 }
 
 func (g *godogRun) register(sc *godog.ScenarioContext) {
-	s := &godogScenario{run: g, w: &World{Target: g.target, Started: func() {}}}
+	s := &godogScenario{run: g, w: &World{Target: g.target, Seed: 1, Started: func() {}}}
 	sc.Before(s.before)
 	sc.StepContext().After(s.afterStep)
 	sc.After(s.after)

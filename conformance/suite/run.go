@@ -272,6 +272,9 @@ func at(file string, line int64) string { return fmt.Sprintf("%s:%d", file, line
 // beside all others, so that the run does not end with its wait.
 const wallClock = "wall-clock"
 
+// takesLong reports whether the scenario starts at once, and has a minute in addition to the half's TimeLimit.
+func (s *Scenario) takesLong() bool { return s.Has(wallClock) || s.Has("long") }
+
 // all runs what can run side by side, then what must be alone, then what has
 // to be run again because this machine could not keep the time.
 func (r *runner) all(ctx context.Context) {
@@ -283,7 +286,7 @@ func (r *runner) all(ctx context.Context) {
 			r.done(p)
 		} else if p.scenario.Has("alone") {
 			alone = append(alone, p)
-		} else if p.scenario.Has(wallClock) && r.config.Concurrency > 1 {
+		} else if p.scenario.takesLong() && r.config.Concurrency > 1 {
 			waiting = append(waiting, p)
 		} else {
 			together = append(together, p)
@@ -374,7 +377,7 @@ func (r *runner) godog(ctx context.Context, places []*place, concurrency int) {
 
 // scenario prepares one scenario: its world, and the hooks that observe it.
 func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen map[*place]bool) {
-	w := &World{Target: r.target, Started: func() {}, late: r.watch.saw}
+	w := &World{Target: r.target, Seed: r.run.Seed, Started: func() {}, late: r.watch.saw}
 	var (
 		p      *place
 		cancel context.CancelFunc
@@ -471,7 +474,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration, couldHideAFault
 	case isUnsafe(err):
 	case errors.Is(err, errMissed):
 		res.Attempts = append(res.Attempts, err.Error())
-		res.Reason = fmt.Sprintf("this machine was too busy to meet a time of day in %d attempts", p.attempt)
+		res.Reason = fmt.Sprintf("this machine was too busy in %d attempts; the last one %v", p.attempt, err)
 		p.again = left
 	case !p.scenario.Has("timed") && res.Outcome == report.Failed && off > r.config.SleepOff && p.attempt <= r.half.Rounds:
 		// A client has timers of its own, which a stall sets off in any scenario.

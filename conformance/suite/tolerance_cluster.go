@@ -46,6 +46,10 @@ const (
 	// TakenBack is the limit for a failback, including the start of the node.
 	TakenBack = 10 * time.Second
 
+	// Stalled is the time between a node's answers to pings from which its peers may have
+	// taken it for dead. The reference node's quickest takeover needs 600 ms of silence.
+	Stalled = 400 * time.Millisecond
+
 	// Stopped is the limit for a graceful stop.
 	Stopped = 15 * time.Second
 )

@@ -23,6 +23,8 @@ type World struct {
 	// Prefix begins each key of this scenario, which separates it from other scenarios
 	// and other clients. See Key.
 	Prefix string
+	// Seed is the seed of the run, for a scenario that makes random choices.
+	Seed int64
 
 	// Started lets the next scenario start its program. See [Half.SlowStart].
 	Started func()
@@ -45,7 +47,7 @@ func (w *World) begin(ctx context.Context, half Half, s *Scenario, starting chan
 		w.Started = sync.OnceFunc(func() { <-starting })
 	}
 	limit := cmp.Or(half.TimeLimit, time.Minute)
-	if s.Has(wallClock) {
+	if s.takesLong() {
 		limit += time.Minute
 	}
 	w.Scenario, w.start = s, time.Now()
@@ -191,8 +193,8 @@ func (w *World) NotJudged(format string, args ...any) error {
 	return &notJudged{fmt.Sprintf(format, args...)}
 }
 
-// Missed makes the error of a step that came too late for the time of day that its scenario needs. The scenario is
-// run again.
+// Missed makes the error of a step whose scenario a busy machine has spoiled: the step came too late for a time of
+// day, or a node has stalled. The scenario is run again.
 func (w *World) Missed(what string) error { return fmt.Errorf("%w: %s", errMissed, what) }
 
 var errMissed = errors.New("missed its time")
