@@ -75,6 +75,9 @@ type Matrix struct {
 	// Smoke lists quick, broad scenarios that run against every mutant. They show when
 	// a mutant breaks more than its rule.
 	Smoke []string
+	// Mixed is a scenario with a random workload that checks many rules at once. Whether a mutant of another rule fails
+	// it depends on chance, so it runs only against the mutants that name it.
+	Mixed string
 	// Own is how many of a mutant's own scenarios are run, the first ones; 0
 	// for all.
 	Own int
@@ -316,6 +319,9 @@ type judged struct {
 
 func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judged) {
 	config := suite.Config{Tags: tags, Concurrency: x.Concurrency, SleepOff: time.Hour}
+	if tags == "" && x.Mixed != "" && !listed(m.Fails, x.Mixed) {
+		config.Tags = "~@" + x.Mixed
+	}
 	if alone {
 		config.Concurrency, config.SleepOff = 1, suite.SleepOff
 	}

@@ -263,6 +263,7 @@ func (f *front) toClient(c *client, a []string) []string {
 		if f.fault == noFailover && f.standby() {
 			return []string{"E", "A", a[1], "no-active"}
 		}
+		f.loseWaitersGrants(a, asked)
 		if !f.granted {
 			f.granted = true
 			f.promoted()

@@ -51,6 +51,7 @@ func matrix() *mutants.Matrix {
 		Mutants: Mutants,
 		Open:    func(m *mutants.Mutant) (suite.Half, error) { return open(m.Name) },
 		Smoke:   []string{"N-12.2-names-the-active"},
+		Mixed:   "N-12.6-history",
 		Record:  "fails.txt",
 		// Each scenario has six processes here.
 		Own: 1, At: 4, Concurrency: 2,

@@ -49,6 +49,7 @@ var Mutants = []mutants.Mutant{
 	{Name: defaultShortens, Clause: "7.1", Fails: []string{"N-7.1-default-keep"}},
 	{Name: wokenServes, Clause: "12.5", Fails: []string{"N-12.5-woken"}},
 	{Name: noReplication, Clause: "12.6", Fails: []string{"N-12.6-replicated"}},
+	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
 	{Name: valuesForgotten, Clause: "12.4", Fails: []string{"N-12.4-values"}},
 	{Name: watchersNotTold, Clause: "12.3", Fails: []string{"N-12.3-watchers-too"}},

@@ -62,7 +62,8 @@ func matrix() *mutants.Matrix {
 			"S-2.2-several", "S-3.4-acquire-then-acquire", "S-4.1-free", "S-4.2-wrong-token", "S-4.3-any-connection", "S-4.5-no-word", "S-6.2-fifo",
 			"S-6.5-holder-keeps", "S-7.2-free-again", "S-8.1-other-key", "S-9.5-same-token", "S-10.3-try-another", "S-11.4-before-it",
 		},
-		Own: 1, Witnesses: true, Record: "fails.txt", At: 32, Concurrency: 8, Unjudged: true,
+		Mixed: "S-7.3-history",
+		Own:   1, Witnesses: true, Record: "fails.txt", At: 32, Concurrency: 8, Unjudged: true,
 	}
 	for _, c := range Mutants {
 		x.Mutants = append(x.Mutants, mutants.Mutant{Name: c.Name, Clause: c.Clause, Fails: c.Fails, Sometimes: c.Sometimes})

@@ -461,6 +461,7 @@ func (s *Server) release(k *key, req *request, token uint64) {
 		echo = req.c.last
 	}
 	req.c.last = k.name
+	s.leaveTimer(k)
 	if s.GrantFirst {
 		s.over(k)
 		req.end(protocol.AppendRelease(nil, []byte(echo), token))

@@ -63,7 +63,8 @@ func Half(o Options) suite.Half {
 		// If too many clusters start at once, the machine delays their nodes, and
 		// scenarios fail.
 		Concurrency: 5,
-		TimeLimit:   time.Minute,
+		// The longest scenario has up to twelve failovers and nine starts.
+		TimeLimit: time.Minute + 12*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
 	}
 }
 
@@ -222,4 +223,5 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 		asks: map[ask]moment{}, held: map[ask]held{}, many: map[string][]held{},
 	}
 	s.steps(sc)
+	s.historySteps(sc)
 }

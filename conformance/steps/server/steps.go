@@ -27,6 +27,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	s.accountSteps(step)
 	s.exitSteps(step)
 	s.pingSteps(step)
+	s.historySteps(step)
 
 	// What clients do.
 	step(`^WHO (holds|waits for) (\S+?)(?: for at most ([\d.]+) s)?(?: with a lease of ([\d.]+) s)?(?: under the nonce (\S+))?$`, s.acquire)

@@ -1,0 +1,228 @@
+package workload
+
+import (
+	"crypto/rand"
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/suite"
+	"github.com/stile-lock/stile/protocol"
+)
+
+const (
+	// takenAtOnce is small, so that a slow node goes on answering its peers while the holder takes its first keys.
+	takenAtOnce = 100
+	// steadyEvery is the pause between two keys of takeSteadily.
+	steadyEvery = 20 * time.Millisecond
+	// eachWay is how many keys a call of Change takes in each way.
+	eachWay = 4
+	// brief is a lease or a wait that is meant to end during a call of Change.
+	brief = 200 * time.Millisecond
+	// short is a lease that is replaced at once. Its old timer must not end the lease after it.
+	short = time.Second
+	// medium is a lease that lasts until the next call of Change, which renews it.
+	medium = 4 * time.Second
+)
+
+// holder is the client that holds keys for long.
+type holder struct {
+	held  []lock // the oldest first
+	free  []lock // that it has released
+	renew []lock // with the lease medium
+	keys  int    // how many it has named
+}
+
+// lock is a grant, with the acquire that it answers.
+type lock struct {
+	history.Request
+	token uint64
+}
+
+// acquires returns requests for new keys, which don't queue.
+func (l *Workload) acquires(name string, count int, lease time.Duration) (requests []history.Request) {
+	for range count {
+		l.holder.keys++
+		key := l.w.Key(fmt.Sprintf("%s/%d", name, l.holder.keys))
+		requests = append(requests, history.Request{Op: 'A', Key: key, Wait: protocol.NoQueue, Lease: lease})
+	}
+	return requests
+}
+
+// take sends acquires over one of the connections, and returns the grants.
+func (l *Workload) take(connection int, requests []history.Request) (locks []lock) {
+	for i, a := range l.askAll(&l.slots[connection], requests) {
+		if a.Op == 'A' {
+			locks = append(locks, lock{requests[i], a.Token})
+		}
+	}
+	return locks
+}
+
+// again returns acquires of the same keys with another wait, and the long lease.
+func (l *Workload) again(locks []lock, wait time.Duration) (requests []history.Request) {
+	for _, k := range locks {
+		requests = append(requests, history.Request{Op: 'A', Key: k.Key, Wait: wait, Lease: l.Lease, Share: k.Share})
+	}
+	return requests
+}
+
+// tell sends an R for each lock, or a K with the long lease. It returns the locks.
+func (l *Workload) tell(op protocol.Op, locks []lock) []lock {
+	var requests []history.Request
+	for _, k := range locks {
+		requests = append(requests, history.Request{Op: op, Key: k.Key, Token: k.token, Lease: l.Lease})
+	}
+	l.askAll(&l.slots[0], requests)
+	return locks
+}
+
+// takeMany takes the holder's first keys. At a limit of the target it gives half of them back, for the other clients.
+func (l *Workload) takeMany() {
+	h := &l.holder
+	for left := l.Keys; left > 0 && !l.limited.Load() && l.sleep(suite.ProbeEvery); left -= takenAtOnce {
+		h.held = append(h.held, l.take(0, l.acquires("held", min(left, takenAtOnce), l.Lease))...)
+	}
+	if l.limited.Load() {
+		half := len(h.held) / 2
+		l.tell('R', h.held[half:])
+		h.held = h.held[:half]
+	}
+	l.w.Note("", "%d keys are held", len(h.held))
+}
+
+// takeSteadily takes one key after the other, and releases every fourth. So there are lasting changes also in the short
+// times in which the nodes copy, hand off or merge their tables.
+func (l *Workload) takeSteadily() {
+	for i := 0; l.rest(steadyEvery); i++ {
+		key := l.w.Key(fmt.Sprintf("steady/%d", i))
+		locks := l.take(0, []history.Request{{Op: 'A', Key: key, Wait: protocol.NoQueue, Lease: l.Lease}})
+		if i%4 == 0 {
+			l.tell('R', locks)
+		}
+		l.mu.Lock()
+		l.steady = append(l.steady, locks...)
+		l.mu.Unlock()
+	}
+}
+
+// Change has the holder release some of its oldest keys, and get new keys in each way that a lock can come about.
+func (l *Workload) Change() {
+	h := &l.holder
+	var changing sync.WaitGroup
+	var mu sync.Mutex
+	change := func(list *[]lock, do func() []lock) {
+		changing.Go(func() {
+			locks := do()
+			mu.Lock()
+			defer mu.Unlock()
+			*list = append(*list, locks...)
+		})
+	}
+	newKeys := func(list *[]lock, name string, lease time.Duration, way func([]history.Request) []lock) {
+		requests := l.acquires(name, eachWay, lease)
+		change(list, func() []lock { return way(requests) })
+	}
+	oldest, due := slices.Clone(h.held[:min(eachWay, len(h.held))]), h.renew
+	h.held, h.renew = h.held[len(oldest):], nil
+
+	change(&h.free, func() []lock { return l.tell('R', oldest) })
+	newKeys(&h.free, "abandoned", l.Lease, l.abandon)
+	newKeys(&h.held, "direct", l.Lease, l.takeDirectly)
+	newKeys(&h.held, "after-release", short, l.takeAfterRelease)
+	newKeys(&h.held, "after-expiry", brief, l.takeAfterExpiry)
+	newKeys(&h.held, "taken-again", short, l.takeAgain)
+	if l.w.Target.Has["keep"] {
+		newKeys(&h.held, "renewed", short, func(r []history.Request) []lock { return l.tell('K', l.take(0, r)) })
+		newKeys(&h.renew, "renewed-later", medium, func(r []history.Request) []lock { return l.take(0, r) })
+		change(&h.held, func() []lock { return l.tell('K', due) })
+	}
+	if l.w.Target.Has["share"] {
+		newKeys(&h.held, "permits", l.Lease, l.takePermits)
+	}
+	changing.Wait()
+}
+
+// abandon releases keys after a waiter has given up, so that they must be free.
+func (l *Workload) abandon(requests []history.Request) []lock {
+	first := l.take(0, requests)
+	second := l.take(1, l.again(first, brief))
+	return l.tell('R', append(first, second...))
+}
+
+// takeDirectly takes free keys, with a nonce and a value where the target has them.
+func (l *Workload) takeDirectly(requests []history.Request) []lock {
+	for i, r := range requests {
+		if l.w.Target.Has["resume"] {
+			requests[i].Nonce = rand.Text()
+		}
+		if l.w.Target.Has["value"] {
+			requests[i].Value = path.Base(r.Key)
+		}
+	}
+	return l.take(0, requests)
+}
+
+// takeAfterRelease waits for keys that their holder releases.
+func (l *Workload) takeAfterRelease(requests []history.Request) []lock {
+	first := l.take(0, requests)
+	var releasing sync.WaitGroup
+	defer releasing.Wait()
+	releasing.Go(func() {
+		l.sleep(suite.Settle)
+		l.tell('R', first)
+	})
+	return l.take(1, l.again(first, 2*short))
+}
+
+// takeAfterExpiry waits for keys whose leases expire.
+func (l *Workload) takeAfterExpiry(requests []history.Request) []lock {
+	first := l.take(0, requests)
+	return l.take(1, l.again(first, 2*short))
+}
+
+// takeAgain takes keys that were released a moment ago.
+func (l *Workload) takeAgain(requests []history.Request) []lock {
+	first := l.take(0, requests)
+	l.tell('R', first)
+	return l.take(1, l.again(first, protocol.NoQueue))
+}
+
+// takePermits takes both permits of semaphores.
+func (l *Workload) takePermits(requests []history.Request) []lock {
+	for i := range requests {
+		requests[i].Share = 2
+	}
+	first := l.take(0, requests)
+	return append(first, l.take(1, requests)...)
+}
+
+// Verify has another client try each key that is held or was released, and releases what that client gets. It also asks
+// for the nonces and the values. Check judges the answers.
+func (l *Workload) Verify() {
+	h := &l.holder
+	var looks []history.Request
+	for _, k := range h.held {
+		if k.Nonce != "" {
+			repeat := k.Request
+			repeat.Token = k.token
+			looks = append(looks, repeat)
+		}
+		if k.Value != "" {
+			looks = append(looks, history.Request{Op: 'W', Key: k.Key, Token: k.token, Value: k.Value})
+		}
+	}
+	l.mu.Lock()
+	tries := l.again(slices.Concat(h.held, h.renew, h.free, l.steady), protocol.NoQueue)
+	l.mu.Unlock()
+	l.tell('R', l.take(1, tries))
+	l.askAll(&l.slots[0], looks)
+}
+
+func (l *Workload) releaseHeld() {
+	l.tell('R', slices.Concat(l.holder.held, l.holder.renew))
+	l.holder.held, l.holder.renew = nil, nil
+}

@@ -1,0 +1,177 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/internal/history"
+)
+
+// Check checks the history until now, and returns the error for the step.
+func (l *Workload) Check() error {
+	h := l.history()
+	f := h.Check()
+	l.mu.Lock()
+	problem := l.problem
+	l.mu.Unlock()
+	if f == nil {
+		if problem == nil && l.w.Context().Err() != nil {
+			return l.w.Stopped()
+		}
+		return l.Excuse(problem)
+	}
+	expected, seen := string(f.Rule), l.withSeed(f.Seen)+l.events(f.Proof, h.Faults)
+	err := l.w.Fail(expected, seen)
+	if f.Unsafe && !l.interrupted(h) {
+		err = l.w.Unsafe(expected, seen)
+	}
+	return l.excuseBetween(f.Proof[0].Sent, f.At(), err)
+}
+
+// Excuse returns a step's error, unless a node has stalled. Then the scenario gets no verdict, and runs again.
+func (l *Workload) Excuse(err error) error {
+	if err == nil || l.w.Context().Err() != nil {
+		return err
+	}
+	return l.excuseBetween(0, history.Never, err)
+}
+
+// excuseBetween looks for a stall between the two times, or so shortly before that the nodes may not have merged.
+func (l *Workload) excuseBetween(from, to time.Duration, err error) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for node := range l.heard {
+		l.noteSilence(node)
+	}
+	i := slices.IndexFunc(l.stalls, func(s stall) bool { return s.from <= to && s.to+l.Merged >= from })
+	if i < 0 {
+		return err
+	}
+	s := l.stalls[i]
+	return l.w.Missed(fmt.Sprintf("%s stalled for %d ms at %.3f s, which may cost locks; afterwards: %v",
+		l.Nodes[s.node].Name, (s.to - s.from).Milliseconds(), s.from.Seconds(), err))
+}
+
+// interrupted reports whether a single server has stopped serving. It may have restarted, or be a node of a cluster
+// that had a failover, and both may lose locks. Only the last connection is dropped on purpose.
+func (l *Workload) interrupted(h *history.History) bool {
+	return len(l.Nodes) == 1 && slices.ContainsFunc(h.Calls, func(c *history.Call) bool {
+		return c.Answer.Op == 'M' || c.Left != history.Never && c.Connection != connections
+	})
+}
+
+// lastCheck is Check that also makes sure that there was something to check.
+func (l *Workload) lastCheck() error {
+	err := l.Check()
+	if err != nil {
+		return err
+	}
+	calls, grants := l.history().Calls, 0
+	for _, c := range calls {
+		if c.Granted() {
+			grants++
+		}
+	}
+	l.w.Note("", "the history has %d requests and %d grants", len(calls), grants)
+	if grants < contendedKeys {
+		return l.w.NotJudged("the target has refused nearly all acquires for its limits")
+	}
+	return nil
+}
+
+// history returns a copy of the history.
+func (l *Workload) history() *history.History {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := &history.History{Faults: slices.Clone(l.faults), Now: l.w.Now(), Promises: l.Promises}
+	copies := make([]history.Call, len(l.calls))
+	for i, c := range l.calls {
+		copies[i] = *c
+		h.Calls = append(h.Calls, &copies[i])
+	}
+	return h
+}
+
+// fail ends the clients. Check returns the first such error.
+func (l *Workload) fail(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.problem == nil {
+		l.problem = err
+	}
+	l.cancel()
+}
+
+func (l *Workload) failure(expected, seen string) error { return l.w.Fail(expected, l.withSeed(seen)) }
+
+func (l *Workload) withSeed(seen string) string {
+	return fmt.Sprintf("%s (--seed %d)", seen, l.w.Seed)
+}
+
+// failCall fails for what has become of one call.
+func (l *Workload) failCall(expected string, c *history.Call) {
+	l.mu.Lock()
+	seen := l.withSeed(fmt.Sprintf("this at %.3f s", l.w.Now().Seconds())) + l.events([]*history.Call{c}, l.faults)
+	l.mu.Unlock()
+	l.fail(l.w.Fail(expected, seen))
+}
+
+// failUnserved fails for a request that was sent again and again.
+func (l *Workload) failUnserved(r history.Request, tried time.Duration) {
+	seen := fmt.Sprintf("%q was not served for %.1f s", strings.TrimSpace(string(r.Line())), tried.Seconds())
+	if l.limited.Load() {
+		l.fail(l.w.NotJudged("the target is at one of its limits: %s", seen))
+		return
+	}
+	l.fail(l.failure("a node to serve each request in the end", seen))
+}
+
+// failOpenCall fails for the oldest call that a client still waits for, or else for the newest call.
+func (l *Workload) failOpenCall() {
+	calls := l.history().Calls
+	i := slices.IndexFunc(calls, func(c *history.Call) bool { return min(c.Ended, c.Left) == history.Never })
+	if i < 0 {
+		i = len(calls) - 1
+	}
+	l.failCall("each client to be served", calls[i])
+}
+
+// events shows calls like a transcript, with the crashes and pauses between them.
+func (l *Workload) events(calls []*history.Call, faults []history.Fault) string {
+	type event struct {
+		at   time.Duration
+		text string
+	}
+	var events []event
+	for _, c := range calls {
+		where := fmt.Sprintf("connection %d to %s", c.Connection, l.Nodes[c.Node].Name)
+		events = append(events, event{c.Sent, where + " > " + strings.TrimSpace(string(c.Line()))})
+		switch {
+		case c.Answer.Op != 0:
+			events = append(events, event{c.Ended, where + " < " + c.Answer.Line})
+		case c.Ended != history.Never:
+			events = append(events, event{c.Ended, where + " ends"})
+		}
+	}
+	byTime := func(a, b event) int { return cmp.Compare(a.at, b.at) }
+	first, last := slices.MinFunc(events, byTime).at, slices.MaxFunc(events, byTime).at
+	for _, f := range faults {
+		name := l.Nodes[f.Node].Name
+		if f.Resumed == 0 {
+			events = append(events, event{f.Before, name + " is killed"})
+		} else {
+			events = append(events, event{f.Before, name + " is paused"}, event{f.Resumed, name + " is resumed"})
+		}
+	}
+	slices.SortStableFunc(events, byTime)
+	var b strings.Builder
+	for _, e := range events {
+		if e.at >= first && e.at <= last {
+			fmt.Fprintf(&b, "\n    %7.3f s  %s", e.at.Seconds(), e.text)
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,188 @@
+package workload
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/suite"
+)
+
+// Node is a server of the target.
+type Node struct {
+	Name string // in a failure
+	Addr string // as redirects name it
+}
+
+// Options describe the target, and how much the workload may ask of it.
+type Options struct {
+	Nodes []Node
+	Dial  func(ctx context.Context, addr string) (net.Conn, error)
+	Hello string // the first line of each connection; "" for none
+
+	// Keys is how many keys the holder takes at the start, and Lease is their lease.
+	Keys  int
+	Lease time.Duration
+	// ContendedLease is the longest lease of a contender.
+	ContendedLease time.Duration
+
+	history.Promises
+}
+
+// Workload is the clients of one scenario. Its exported methods are for the scenario's steps, one at a time.
+type Workload struct {
+	Options
+	w *suite.World
+
+	ctx        context.Context // ends when the workload is closed or has a problem
+	cancel     context.CancelFunc
+	finishing  chan struct{} // closed when the contenders are to take no more keys
+	contenders sync.WaitGroup
+	background sync.WaitGroup
+	limited    atomic.Bool // the target has refused a request for one of its limits
+	slots      [connections]slot
+	holder     holder
+
+	mu      sync.Mutex // over what follows, the fields of each call, and the open calls of each connection
+	calls   []*history.Call
+	faults  []history.Fault
+	steady  []lock // of takeSteadily
+	conns   []*connection
+	avoided int             // the paused node that the clients have left, or none
+	heard   []time.Duration // when each node last answered a ping
+	stalls  []stall
+	problem error // the first failure that needs no history
+}
+
+// none stands for no node.
+const none = -1
+
+// Start starts the contenders, and takes the holder's keys. The end of the scenario closes the connections.
+func Start(w *suite.World, o Options) (*Workload, error) {
+	l := &Workload{Options: o, w: w, finishing: make(chan struct{}), avoided: none}
+	l.ctx, l.cancel = context.WithCancel(w.Context())
+	for i := range l.slots {
+		l.slots[i] = slot{number: i + 1, turn: make(chan struct{}, 1), conns: map[int]*connection{}}
+	}
+	w.Cleanup(l.close)
+	w.Note("", "a workload with the seed %d begins; the transcript leaves its lines out", w.Seed)
+	if len(o.Nodes) > 1 && !o.Quorum {
+		l.heard = slices.Repeat([]time.Duration{history.Never}, len(o.Nodes))
+		for node := range o.Nodes {
+			l.background.Go(func() { l.watch(node) })
+		}
+	}
+	l.startContenders()
+	l.takeMany()
+	if len(o.Nodes) > 1 {
+		l.contenders.Go(l.takeSteadily)
+	}
+	return l, l.Check()
+}
+
+// random returns the random numbers of one client.
+func (l *Workload) random(client int) *rand.Rand {
+	return rand.New(rand.NewPCG(uint64(l.w.Seed), uint64(client)))
+}
+
+// sleep returns false if the workload has ended meanwhile.
+func (l *Workload) sleep(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-l.ctx.Done():
+		return false
+	}
+}
+
+// Crash records that kill ends a node at once.
+func (l *Workload) Crash(node int, kill func() error) error { return l.fault(node, 0, kill) }
+
+// Pause records that pause stops the process of a node. The clients go on sending to that node until Leave.
+func (l *Workload) Pause(node int, pause func() error) error {
+	return l.fault(node, history.Never, pause)
+}
+
+func (l *Workload) fault(node int, resumed time.Duration, do func() error) error {
+	before := l.w.Now()
+	l.mu.Lock()
+	l.faults = append(l.faults, history.Fault{Node: node, Before: before, After: history.Never, Resumed: resumed})
+	l.mu.Unlock()
+	err := do()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.faults[len(l.faults)-1].After = l.w.Now()
+	return err
+}
+
+// Leave makes the clients ask other nodes than the paused one. Their connections to it stay open, so the history has
+// what that node answers when it wakes up.
+func (l *Workload) Leave(node int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.avoided = node
+	for _, c := range l.conns {
+		if c.node == node {
+			c.leave(l.w.Now())
+		}
+	}
+}
+
+// Resume records that resume lets the paused node run again.
+func (l *Workload) Resume(resume func() error) error {
+	err := resume()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.faults[len(l.faults)-1].Resumed = l.w.Now()
+	l.avoided = none
+	return err
+}
+
+// Finish has the holder release its keys, waits until each waiter has its answer, and checks the history.
+func (l *Workload) Finish() error {
+	close(l.finishing)
+	l.Verify()
+	l.releaseHeld()
+	done := make(chan struct{})
+	go func() {
+		l.contenders.Wait()
+		close(done)
+	}()
+	// A waiter may stand behind a lease that expires, and behind a grant whose answer was lost.
+	limit := time.After(2 * (l.ContendedLease + l.Late))
+	for {
+		select {
+		case <-done:
+			return l.lastCheck()
+		case <-limit:
+			l.failOpenCall()
+			return l.Check()
+		case <-time.After(l.Late / 2):
+		}
+		err := l.Check()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// close ends the clients. It reads each connection to its end, because an unread answer may be a grant to release.
+func (l *Workload) close(ctx context.Context) {
+	l.cancel()
+	l.contenders.Wait()
+	l.mu.Lock()
+	conns := l.conns
+	l.mu.Unlock()
+	for _, c := range conns {
+		c.drop()
+	}
+	l.background.Wait()
+	if len(l.Nodes) == 1 { // a cluster ends with its scenario
+		l.releaseRest(ctx)
+	}
+}

@@ -1,0 +1,176 @@
+package workload_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+
+	"github.com/cucumber/godog"
+
+	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/internal/tcp"
+	"github.com/stile-lock/stile/conformance/internal/workload"
+	"github.com/stile-lock/stile/conformance/mutants/server"
+	"github.com/stile-lock/stile/conformance/report"
+	steps "github.com/stile-lock/stile/conformance/steps/server"
+	"github.com/stile-lock/stile/conformance/suite"
+)
+
+const oldTimer = "timer-outlives-release"
+
+func TestMain(m *testing.M) {
+	tcp.Simulate()
+	m.Run()
+}
+
+// withServer runs a test on virtual time.
+func withServer(t *testing.T, c server.Config, test func(t *testing.T, addr string)) {
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Minute) // until the server's goroutines have ended
+		s, err := server.Start(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		test(t, s.Addr())
+	})
+}
+
+func run(ctx context.Context, t *testing.T, half suite.Half) *report.Scenario {
+	t.Helper()
+	r, err := suite.Run(ctx, half, suite.Config{Tags: "@S-7.3-history", Seed: 7})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Scenarios[0]
+}
+
+// free returns how many more locks the server grants, up to the given number.
+func free(t *testing.T, addr string, most int) (granted int) {
+	t.Helper()
+	nc, err := tcp.Dial(t.Context(), addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = nc.Close() }()
+	in := bufio.NewScanner(nc)
+	var releases strings.Builder
+	for granted < most {
+		_, _ = fmt.Fprintf(nc, "A other/%d -1 1\n", granted)
+		if !in.Scan() || !strings.HasPrefix(in.Text(), "A ") {
+			break
+		}
+		fields := strings.Fields(in.Text())
+		fmt.Fprintf(&releases, "R %s %s\n", fields[1], fields[2])
+		granted++
+	}
+	_, _ = io.WriteString(nc, releases.String())
+	for range granted {
+		in.Scan()
+	}
+	return granted
+}
+
+func TestAFailureShowsTheSeedAndFewLines(t *testing.T) {
+	withServer(t, server.Config{Bug: oldTimer}, func(t *testing.T, addr string) {
+		s := run(t.Context(), t, steps.Half(steps.Options{Addr: addr}))
+		if s.Outcome != report.Failed || len(s.Attempts) > 0 {
+			t.Fatalf("two holders must fail the scenario at once, but it is %s after %q", s.Outcome, s.Attempts)
+		}
+		if !strings.Contains(s.Failure.Seen, "--seed 7") || strings.Count(s.Failure.Seen, "\n") > 16 || len(s.Events) > 5 {
+			t.Errorf("%v\n%s", s.Failure, report.Transcript(s))
+		}
+	})
+}
+
+func TestOtherClientsKeepRoom(t *testing.T) {
+	const limit = 600
+	for name, limits := range map[string]map[string]int{"a known limit": {"held": limit}, "an unknown limit": nil} {
+		withServer(t, server.Config{Held: limit}, func(t *testing.T, addr string) {
+			room := make(chan int, 1)
+			time.AfterFunc(time.Second, func() { room <- free(t, addr, limit/4) })
+			s := run(t.Context(), t, steps.Half(steps.Options{Addr: addr, Limits: limits}))
+			during, after := <-room, free(t, addr, limit)
+			if s.Outcome != report.Passed || during < limit/4 || after < limit {
+				t.Errorf("%s: %s %v; others got %d locks meanwhile, and %d afterwards", name, s.Outcome, s.Failure, during, after)
+			}
+		})
+	}
+}
+
+func TestAnInterruptReleasesEverything(t *testing.T) {
+	const limit = 400
+	for _, at := range []time.Duration{15 * time.Millisecond, 150 * time.Millisecond, 2 * time.Second} {
+		withServer(t, server.Config{Held: limit}, func(t *testing.T, addr string) {
+			ctx, cancel := context.WithTimeout(t.Context(), at)
+			defer cancel()
+			s := run(ctx, t, steps.Half(steps.Options{Addr: addr, Limits: map[string]int{"held": limit}}))
+			after := free(t, addr, limit)
+			if s.Outcome != report.NotJudged || after < limit {
+				t.Errorf("interrupted after %v: %s, and %d locks are left", at, s.Outcome, limit-after)
+			}
+		})
+	}
+}
+
+// standby answers each ping after a delay.
+func standby(t *testing.T, delay time.Duration) (addr string) {
+	ln, err := tcp.Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = ln.Close() })
+	go func() {
+		for {
+			nc, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			for in := bufio.NewScanner(nc); in.Scan(); time.Sleep(delay) {
+				_, _ = fmt.Fprintln(nc, in.Text())
+			}
+		}
+	}()
+	return ln.Addr().String()
+}
+
+func TestAStallExcusesOnlyPriorityFailover(t *testing.T) {
+	const feature = "Feature: f\nRule: 7.3 r\n@S-7.3-history @core @must\nScenario: s\nThen it runs"
+	for _, c := range []struct {
+		delay  time.Duration
+		quorum bool
+		want   report.Outcome
+	}{{0, false, report.Failed}, {time.Second, false, report.NotJudged}, {time.Second, true, report.Failed}} {
+		withServer(t, server.Config{Bug: oldTimer}, func(t *testing.T, addr string) {
+			o := workload.Options{
+				Nodes: []workload.Node{{Name: "one", Addr: addr}, {Name: "two", Addr: standby(t, c.delay)}},
+				Dial:  tcp.Dial,
+				Lease: time.Minute, ContendedLease: time.Second,
+				Promises: history.Promises{Quorum: c.quorum, Merged: suite.Settled, Late: suite.Answer},
+			}
+			half := steps.Half(steps.Options{Addr: addr})
+			half.FS = fstest.MapFS{"f.feature": {Data: []byte(feature)}}
+			half.Register = func(sc *godog.ScenarioContext, w *suite.World) {
+				sc.Step("^it runs$", func() error {
+					load, err := workload.Start(w, o)
+					if err != nil {
+						return err
+					}
+					load.Change()
+					time.Sleep(2 * time.Second)
+					return load.Finish()
+				})
+			}
+			s := run(t.Context(), t, half)
+			if s.Outcome != c.want || c.want == report.NotJudged && !strings.Contains(s.Reason, "two stalled") {
+				t.Errorf("%+v: %s %s", c, s.Outcome, s.Reason)
+			}
+		})
+	}
+}

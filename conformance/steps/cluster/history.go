@@ -1,0 +1,232 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cucumber/godog"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/internal/workload"
+	"github.com/stile-lock/stile/conformance/suite"
+)
+
+const (
+	// heldLease outlasts the scenario, unless the nodes have a lower maximum.
+	heldLease = 10 * time.Minute
+	// contendedLease is long enough for a lease to be replicated, and to span a fault afterwards.
+	contendedLease = 3 * time.Second
+)
+
+// faults causes faults under the mixed workload. The workload counts nodes from 0, and the cluster from 1.
+type faults struct {
+	*scenario
+	workload *workload.Workload
+	verified int // the node that was active when the held keys were tried last
+}
+
+// historySteps registers the steps of the mixed workload.
+func (s *scenario) historySteps(sc *godog.ScenarioContext) {
+	f := &faults{scenario: s}
+	sc.Step(`^a mixed workload that holds (\d+) keys$`, f.start)
+	sc.Step(`^each node in turn (crashes|stops|pauses) and returns$`, f.eachNode)
+	sc.Step(`^active nodes crash for as long as the cluster must go on serving$`, f.crashActives)
+	sc.Step(`^the history of the workload follows the protocol$`, func() error { return f.workload.Finish() })
+}
+
+func (f *faults) start(keys int) (err error) {
+	o := workload.Options{
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return (&net.Dialer{Timeout: suite.Answer}).DialContext(ctx, "tcp", addr)
+		},
+		Keys: keys, Lease: heldLease, ContendedLease: contendedLease,
+		Promises: history.Promises{
+			Quorum: f.w.Target.Has["quorum"], Replicated: suite.Replicated, Merged: suite.Settled, Late: f.patience(),
+		},
+	}
+	if f.t.Secret != "" {
+		o.Hello = "H 1 " + clientName + secretField(f.t.Secret)
+	}
+	for _, n := range f.c.Nodes() {
+		o.Nodes = append(o.Nodes, workload.Node{Name: f.label(n.ID), Addr: n.Advertise})
+	}
+	f.verified = f.active
+	f.workload, err = workload.Start(f.w, o)
+	return err
+}
+
+// patience is how long the cluster may take to recover. Other scenarios check the failover time itself.
+func (f *faults) patience() time.Duration { return f.t.FailoverWithin + suite.Settled }
+
+// eachNode hits each node once. The active node comes first whenever it is one of those that are left.
+func (f *faults) eachNode(how string) error {
+	hit := map[string]func(id int) error{"crashes": f.crashAndStart, "stops": f.stopAndStart, "pauses": f.pauseAndResume}[how]
+	left := []int{1, 2, 3}
+	for len(left) > 0 {
+		err := f.agree()
+		if err == nil && (how == "pauses" || f.mayBeActive(left[0])) {
+			err = f.replicate()
+		}
+		if err != nil {
+			return err
+		}
+		next := max(slices.Index(left, f.active), 0)
+		err = hit(left[next])
+		if err != nil {
+			return err
+		}
+		left = slices.Delete(left, next, next+1)
+	}
+	return nil
+}
+
+// crashActives leaves one node, or a majority (SPEC.md 12.1, 12.7).
+func (f *faults) crashActives() error {
+	needed := 1
+	if f.workload.Quorum {
+		needed = nodes/2 + 1
+	}
+	err := f.agree()
+	for err == nil && len(f.alive()) > needed {
+		err = inOrder(f.replicate, func() error { return f.crash(f.active) }, f.agree)
+	}
+	return err
+}
+
+// inOrder calls the functions until one fails.
+func inOrder(steps ...func() error) error {
+	for _, step := range steps {
+		err := step()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// does returns a function that does something to a node, in the words of the feature files.
+func (f *faults) does(id int, how string) func() error {
+	return func() error { return f.do(f.label(id), how) }
+}
+
+// mayBeActive reports whether a node is active, or may take the role back at any moment (SPEC.md 12.1).
+func (f *faults) mayBeActive(id int) bool { return id <= f.active }
+
+// crash kills a node. The crash of a standby allows no loss, so the history has no such fault.
+func (f *faults) crash(id int) error {
+	if !f.mayBeActive(id) {
+		return f.do(f.label(id), "killed")
+	}
+	return f.workload.Crash(id-1, f.does(id, "killed"))
+}
+
+func (f *faults) crashAndStart(id int) error {
+	return inOrder(func() error { return f.crash(id) }, f.agree, f.verify, f.change, f.does(id, "started"))
+}
+
+func (f *faults) stopAndStart(id int) error {
+	ends := func() error { return f.ends(f.label(id)) }
+	return inOrder(f.does(id, "asked to stop"), ends, f.agree, f.verify, f.change, f.does(id, "started"))
+}
+
+// pauseAndResume pauses a node for so long that the others take it for dead.
+func (f *faults) pauseAndResume(id int) error {
+	resumeAt := f.w.Now() + suite.Alone
+	leave := func() error {
+		f.workload.Leave(id - 1)
+		return nil
+	}
+	return inOrder(
+		func() error { return f.workload.Pause(id-1, f.does(id, "paused")) },
+		f.agree, leave, f.verify, f.change,
+		func() error { return f.w.SleepUntil(resumeAt) },
+		func() error { return f.workload.Resume(f.does(id, "resumed")) },
+	)
+}
+
+// change changes the held keys, so that a node that is away has something to learn.
+func (f *faults) change() error {
+	f.workload.Change()
+	return nil
+}
+
+// replicate changes the held keys, and gives the changes time to reach the standbys (SPEC.md 12.6). It begins again if
+// the active role has moved meanwhile, because the standbys may then need a new copy of the table.
+func (f *faults) replicate() error {
+	for {
+		before := f.active
+		f.workload.Change()
+		replicated := f.w.Now() + suite.Replicated + suite.Settle
+		err := inOrder(f.verify, func() error { return f.w.SleepUntil(replicated) }, f.agree)
+		if err != nil || f.active == before {
+			return err
+		}
+	}
+}
+
+// verify tries the held keys and checks the history until now, if another node has become active.
+func (f *faults) verify() error {
+	if f.active == f.verified {
+		return nil
+	}
+	f.verified = f.active
+	f.workload.Verify()
+	return f.workload.Check()
+}
+
+// agree waits until one node grants, and the other live nodes redirect to it.
+func (f *faults) agree() error {
+	limit := max(f.patience(), f.t.StartWithin)
+	end := f.w.Now() + limit
+	for {
+		active, seen := f.askNodes()
+		if active != 0 && active != f.active {
+			f.w.Note("", "%s serves", f.label(active))
+		}
+		if active != 0 {
+			f.active = active
+			return nil
+		}
+		if f.w.Now() > end {
+			expected := fmt.Sprintf("one node to grant a free key within %v, and the others to redirect to it", limit)
+			return f.workload.Excuse(f.w.Fail(expected, fmt.Sprintf("%s (--seed %d)", seen, f.w.Seed)))
+		}
+		err := f.w.Sleep(suite.PollEvery)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// askNodes returns the node that all live nodes take for the active one, or 0, and their answers.
+func (f *faults) askNodes() (active int, seen string) {
+	alive := f.alive()
+	named, answers := make([]string, len(alive)), make([]string, len(alive))
+	var asking sync.WaitGroup
+	for i, n := range alive {
+		f.probes++
+		request := fmt.Sprintf("A %s -1 1", f.w.Key(fmt.Sprintf("agree/%d", f.probes)))
+		asking.Go(func() {
+			a, err := f.t.ask(n.Advertise, request, suite.Answer)
+			if err != nil {
+				a.Text = err.Error()
+			}
+			if a.Op == 'A' {
+				a.Addr = n.Advertise
+			}
+			named[i], answers[i] = a.Addr, f.label(n.ID)+": "+a.Text
+		})
+	}
+	asking.Wait()
+	i := slices.IndexFunc(alive, func(n *rig.Node) bool { return n.Advertise == named[0] })
+	if i >= 0 && len(slices.Compact(named)) == 1 {
+		active = alive[i].ID
+	}
+	return active, strings.Join(answers, "; ")
+}
