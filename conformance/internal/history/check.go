@@ -43,15 +43,17 @@ type grant struct {
 	later []*Call
 }
 
-// Check returns the first finding, or nil. It may be called while calls are open.
+// Check returns the first Unsafe finding, or else the first finding, or nil. It may be called while calls are open.
 func (h *History) Check() *Finding {
 	keys := h.keys()
-	f := cmp.Or(earliest(keys, h.twoHolders), h.fallingToken())
-	if f != nil {
-		f.Unsafe = !slices.ContainsFunc(f.Proof, h.doubtful)
-		return f
+	findings := append(ofEach(keys, h.twoHolders), h.fallingToken())
+	for _, f := range findings {
+		if f != nil && !slices.ContainsFunc(f.Proof, h.doubtful) {
+			f.Unsafe = true
+			return f
+		}
 	}
-	return cmp.Or(earliest(keys, h.lostLock), earliest(keys, h.refusedFreeKey), earliest(keys, h.forgottenWaiter))
+	return cmp.Or(slices.Concat(findings, ofEach(keys, h.lostLock), ofEach(keys, h.refusedFreeKey), ofEach(keys, h.forgottenWaiter))...)
 }
 
 // doubtful reports whether a rare accident can explain the answer of a correct node. No node can prevent a pause that
@@ -94,15 +96,16 @@ func (h *History) keys() []*key {
 	return list
 }
 
-// earliest checks each key, and returns the finding whose proof was complete first.
-func earliest(keys []*key, check func(*key) *Finding) (first *Finding) {
+// ofEach checks each key, and returns the findings in the order in which their proofs were complete.
+func ofEach(keys []*key, check func(*key) *Finding) (findings []*Finding) {
 	for _, k := range keys {
 		f := check(k)
-		if f != nil && (first == nil || f.At() < first.At()) {
-			first = f
+		if f != nil {
+			findings = append(findings, f)
 		}
 	}
-	return first
+	slices.SortStableFunc(findings, func(a, b *Finding) int { return cmp.Compare(a.At(), b.At()) })
+	return findings
 }
 
 // At is when the last call of the proof ended.

@@ -130,3 +130,13 @@ func TestTokensRiseAcrossKeys(t *testing.T) {
 		t.Errorf("requests that overlap have no order: %+v", f)
 	}
 }
+
+func TestACertainFindingComesBeforeADoubtfulOne(t *testing.T) {
+	calls := []*Call{granted(11, 13, 1, 60), at(1, granted(12, 12, 2, 60)), granted(20, 20, 3, 60), granted(21, 21, 4, 60)}
+	calls[2].Key, calls[3].Key = "window", "window"
+	h := History{Calls: calls, Faults: []Fault{{Before: seconds(10), After: seconds(10), Resumed: seconds(13)}}}
+	f := h.Check()
+	if f == nil || !f.Unsafe {
+		t.Errorf("the finding is %+v", f)
+	}
+}
