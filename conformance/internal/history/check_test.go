@@ -82,6 +82,13 @@ func TestHistories(t *testing.T) {
 		return call(1, 1, Request{Op: 'W', Token: 1, Value: "v"}, Answer{Op: 'W', Token: 1, Value: value})
 	}
 	lateKeep := call(20, 20, Request{Op: 'K', Token: 1, Lease: time.Minute}, Answer{Op: 'K', Token: 1, Lease: time.Minute})
+	permits := func(third float64) []*Call {
+		calls := []*Call{granted(1, 1, 1, 60), granted(2, 2, 2, 60), granted(third, third, 3, 60)}
+		for _, c := range calls {
+			c.Node, c.Share = 1, 2
+		}
+		return calls
+	}
 	for name, c := range map[string]struct {
 		calls  []*Call
 		rule   Rule
@@ -95,6 +102,8 @@ func TestHistories(t *testing.T) {
 		"a merge brings a released grant back":   {[]*Call{granted(1, 1, 1, 60), release(12), refused(30)}, "", false},
 		"a release after the merge is lost":      {[]*Call{granted(1, 1, 1, 60), release(20), refused(30)}, BecomesFree, false},
 		"a merge brings an expired grant back":   {[]*Call{granted(8, 8, 1, 3), at(1, granted(12, 12, 2, 1)), lateKeep}, "", false},
+		"a failover loses a permit":              {permits(12), OneHolder, true},
+		"a merge displaces a permit":             {permits(14), "", false},
 		"the server's clock is faster":           {[]*Call{granted(20, 20, 1, 100), granted(20, 119.5, 2, 1)}, "", false},
 		"a token is granted twice":               {[]*Call{granted(1, 1, 1, 1), granted(3, 3, 1, 1)}, TokensRise, true},
 		"a nonce leads to its grant":             {[]*Call{granted(0, 0, 1, 5), repeated(Answer{Op: 'A', Token: 1})}, "", false},

@@ -43,7 +43,7 @@ type Fault struct {
 	Node int
 	// The signal took effect between Before and After.
 	Before, After time.Duration
-	// Resumed is 0 for a crash. For a pause it is Never until the node runs again.
+	// Resumed is 0 for a crash. For a pause it is just before the node runs again, or Never until then.
 	Resumed time.Duration
 }
 

@@ -27,6 +27,8 @@ func counted(lease time.Duration) time.Duration { return lease - lease/100 }
 func (h *History) follow(o hold) (hold, *Finding) {
 	var lost *Finding
 	shortest := Never // of the keeps without an answer, which may take effect at any later time
+	displaced := h.displaced(o.Call)
+	o.until = min(o.until, displaced)
 	for _, c := range o.later {
 		inTime := c.answered() && c.Ended < o.until
 		if inTime && denies(c) && lost == nil {
@@ -43,7 +45,7 @@ func (h *History) follow(o hold) (hold, *Finding) {
 			until = min(until, c.Sent+counted(c.Lease))
 		case c.Answer.Op != 'K':
 		case inTime && !h.losable(c, c.Sent):
-			until = c.Sent + counted(min(c.Answer.Lease, shortest))
+			until = min(c.Sent+counted(min(c.Answer.Lease, shortest)), displaced)
 		default:
 			// The keep may be lost. Or it has come late, and has renewed a grant that a merge had brought back.
 			until = min(until, c.Sent+counted(c.Answer.Lease))
@@ -53,6 +55,17 @@ func (h *History) follow(o hold) (hold, *Finding) {
 		}
 	}
 	return o, lost
+}
+
+// displaced returns when a merge may drop a share. The paused node brings back shares that have ended meanwhile, and
+// only those with the greatest tokens stay (SPEC.md 12.6).
+func (h *History) displaced(grant *Call) time.Duration {
+	for _, f := range h.Faults {
+		if !h.Quorum && grant.Share > 0 && f.Resumed != 0 && grant.Sent <= f.After {
+			return f.Resumed
+		}
+	}
+	return Never
 }
 
 // denies reports whether the answer says that the grant of the request is not held as it was granted.

@@ -135,10 +135,11 @@ func (l *Workload) Leave(node int) {
 
 // Resume records that resume lets the paused node run again.
 func (l *Workload) Resume(resume func() error) error {
+	before := l.w.Now()
 	err := resume()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.faults[len(l.faults)-1].Resumed = l.w.Now()
+	l.faults[len(l.faults)-1].Resumed = before
 	l.avoided = none
 	return err
 }
