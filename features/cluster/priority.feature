@@ -40,8 +40,8 @@ Feature: One node is active, and the next one by priority takes over
       Given a cluster that serves
       When node one is killed
       Then a node serves within the failover time
-      And the others redirect to the active
       And the active is the live node of highest priority
+      And the others redirect to the active
 
     @N-12.1-next-in-order @cluster @must @without-quorum @timed
     Scenario: The third node takes over if the second one is down

@@ -185,8 +185,8 @@ func (s *scenario) expect(who, text, where string, within time.Duration) (lines.
 	if err != nil {
 		return a, c.Missing(p.Text, err)
 	}
-	if !p.Matches(a) {
-		return a, s.w.Fail(p.Text+" on "+c.Name, a.Text)
+	if err := s.matches(who, text, where, a); err != nil {
+		return a, err
 	}
 	s.told(who, a)
 	return a, nil
@@ -211,14 +211,30 @@ func (s *scenario) acquire(who, how, key, where, wait, lease, nonce string) erro
 	if nonce != "" {
 		line += " " + nonce
 	}
+	if how == "holds" {
+		a, err := s.askOne(who, where, line)
+		if err != nil {
+			return err
+		}
+		return s.matches(who, "A "+key+" TOKEN LEASE", where, a)
+	}
 	if err := s.sends(who, line, where); err != nil {
 		return err
 	}
-	if how == "holds" {
-		_, err := s.expect(who, "A "+key+" TOKEN LEASE", where, suite.Answer)
+	return s.w.Sleep(suite.Settle) // lets the node read the request
+}
+
+// matches compares an answer with a pattern.
+func (s *scenario) matches(who, text, where string, a lines.Answer) error {
+	c, err := s.at(who, where)
+	if err != nil {
 		return err
 	}
-	return s.w.Sleep(suite.Settle) // lets the node read the request
+	p, err := lines.NewPattern(text, s.expand)
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(p.Matches(a), p.Text+" on "+c.Name, a.Text)
 }
 
 func (s *scenario) granted(who, key, where string) error {
@@ -243,10 +259,11 @@ func (s *scenario) toldAgain(who, key, where string) error {
 
 func (s *scenario) release(who, key, where string) error {
 	line := fmt.Sprintf("R %s {%s:%s}", key, who, key)
-	if err := s.sends(who, line, where); err != nil {
+	a, err := s.askOne(who, where, line)
+	if err != nil {
 		return err
 	}
-	return s.receives(who, line, where)
+	return s.matches(who, line, where, a)
 }
 
 func (s *scenario) keep(who, key, where, lease string) error {
@@ -284,16 +301,10 @@ func (s *scenario) quiet(who, where string) error {
 // state checks whether a key is held, with an acquire that doesn't queue.
 func (s *scenario) state(key, want, where string) error {
 	s.probes++
-	c, err := s.at(fmt.Sprintf("probe%d", s.probes), where)
+	who := fmt.Sprintf("probe%d", s.probes)
+	a, err := s.askOne(who, where, "A "+key+" -1 1")
 	if err != nil {
 		return err
-	}
-	if err := c.send("A " + s.w.Key(key) + " -1 1"); err != nil {
-		return err
-	}
-	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
-	if err != nil {
-		return c.Missing("an answer to an acquire of "+key, err)
 	}
 	if want == "held" {
 		return s.w.Expect(a.Op == 'T', key+" to be held: T for whoever asks for it without a wait", a.Text)
@@ -301,30 +312,25 @@ func (s *scenario) state(key, want, where string) error {
 	if a.Op != 'A' {
 		return s.w.Fail(key+" to be free: granted to whoever asks for it", a.Text)
 	}
-	s.told(c.who(), a)
-	return s.release(c.who(), key, where)
+	return s.release(who, key, where)
 }
 
 // takeMany takes many keys on one connection.
 func (s *scenario) takeMany(who string, n int, where string) error {
-	c, err := s.at(who, where)
+	var keys, requests []string
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("%s-%d", who, i+1))
+		requests = append(requests, "A "+keys[i]+" -1 30")
+	}
+	answers, err := s.askAll(who, where, requests...)
 	if err != nil {
 		return err
 	}
-	var all []string
-	for i := range n {
-		key := fmt.Sprintf("%s-%d", who, i+1)
-		all = append(all, key)
-		if err := c.send("A " + s.w.Key(key) + " -1 30"); err != nil {
+	for i, key := range keys {
+		if err := s.matches(who, "A "+key+" TOKEN LEASE", where, answers[i]); err != nil {
 			return err
 		}
-	}
-	for _, key := range all {
-		a, err := s.expect(who, "A "+key+" TOKEN LEASE", where, suite.Answer)
-		if err != nil {
-			return err
-		}
-		s.many[who] = append(s.many[who], held{key: key, token: a.Token})
+		s.many[who] = append(s.many[who], held{key: key, token: answers[i].Token})
 	}
 	return nil
 }
@@ -359,21 +365,16 @@ func (s *scenario) allAre(list []held, answer, word, where string) error {
 		return errors.New("there are no such keys")
 	}
 	s.probes++
-	c, err := s.at(fmt.Sprintf("probe%d", s.probes), where)
+	var requests []string
+	for _, h := range list {
+		requests = append(requests, "A "+h.key+" -1 0.5")
+	}
+	answers, err := s.askAll(fmt.Sprintf("probe%d", s.probes), where, requests...)
 	if err != nil {
 		return err
 	}
 	bad, first := 0, ""
-	for _, h := range list {
-		if err := c.send("A " + s.w.Key(h.key) + " -1 0.5"); err != nil {
-			return err
-		}
-	}
-	for _, h := range list {
-		a, err := c.Answer('A', s.w.Key(h.key), suite.Answer)
-		if err != nil {
-			return c.Missing("an answer for "+h.key, err)
-		}
+	for _, a := range answers {
 		if string(rune(a.Op)) != answer {
 			if bad++; first == "" {
 				first = a.Text

@@ -248,6 +248,9 @@ func (s *scenario) follow(limit time.Duration) error {
 			if err == nil && a.Op == 'M' && a.Addr == want {
 				break
 			}
+			if s.tookBack() {
+				return s.follow(limit)
+			}
 			if s.w.Now() > end {
 				seen := a.Text
 				if err != nil {

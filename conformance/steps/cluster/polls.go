@@ -242,17 +242,10 @@ func (s *scenario) above() error {
 	}
 	s.probes++
 	key := fmt.Sprintf("above%d", s.probes)
-	c, err := s.at(fmt.Sprintf("probe%d", s.probes), "the active")
-	if err != nil {
-		return err
-	}
 	// Polls go on meanwhile, so only what was there before is compared.
-	if err := c.send("A " + s.w.Key(key) + " -1 1"); err != nil {
-		return err
-	}
-	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
+	a, err := s.askOne(fmt.Sprintf("probe%d", s.probes), "the active", "A "+key+" -1 1")
 	if err != nil {
-		return c.Missing("a grant", err)
+		return err
 	}
 	return s.w.Expect(a.Op == 'A' && a.Token > highest, fmt.Sprintf("a token above %d, the greatest that was seen before", highest), a.Text)
 }

@@ -248,8 +248,8 @@ func (s *scenario) grantedAtEnd(who, key, holder string) error {
 
 // greaterHolds releases a key with each granted token, the greatest last. Only
 // that release may succeed.
-func (s *scenario) greaterHolds(key string) error {
-	key = s.w.Key(key)
+func (s *scenario) greaterHolds(name string) error {
+	key := s.w.Key(name)
 	greatest := uint64(0)
 	for k, h := range s.held {
 		if k.key == key {
@@ -259,17 +259,10 @@ func (s *scenario) greaterHolds(key string) error {
 	if greatest == 0 {
 		return fmt.Errorf("nobody was granted %s", key)
 	}
-	c, err := s.at("Zoe", "the active")
-	if err != nil {
-		return err
-	}
 	try := func(token uint64, held bool) error {
-		if err := c.send(fmt.Sprintf("R %s %d", key, token)); err != nil {
-			return err
-		}
-		a, err := c.Answer('R', key, suite.Answer)
+		a, err := s.askOne("Zoe", "the active", fmt.Sprintf("R %s %d", name, token))
 		if err != nil {
-			return c.Missing("an answer to the release", err)
+			return err
 		}
 		if held {
 			return s.w.Expect(a.Op == 'R', fmt.Sprintf("the grant with the greater token, %d, to be held still", token), a.Text)
