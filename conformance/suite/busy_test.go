@@ -46,6 +46,20 @@ func TestAPassCountsOnABusyMachine(t *testing.T) {
 	}
 }
 
+func TestTwoHoldersAreNotForgiven(t *testing.T) {
+	var stalled time.Duration
+	result, attempts, shown := onBusyMachine(t, func(w *World) error {
+		stalled = w.Stalled()
+		return w.Unsafe("a timeout", "a grant")
+	})
+	if result.Outcome != report.Failed || attempts != 1 || !strings.Contains(shown, "seen a grant") {
+		t.Errorf("%s after %d attempts:\n%s", result.Outcome, attempts, shown)
+	}
+	if stalled != 2*time.Hour {
+		t.Errorf("the step was told of a stall of %v", stalled)
+	}
+}
+
 func TestADiscardedFailureShowsWhatWasSeen(t *testing.T) {
 	result, _, shown := onBusyMachine(t, func(w *World) error { return w.Fail("a grant", "a timeout") })
 	if result.Outcome != report.NotJudged {

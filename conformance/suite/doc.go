@@ -92,6 +92,8 @@
 // Nothing tells whether the target got its turn. So a @timed scenario that
 // fails runs again, too, and the best of three counts.
 //
+// Neither rule applies to a failure from w.Unsafe, which is final.
+//
 // # Verdict
 //
 // The outcome of a scenario comes from the hooks, never from godog's exit code.

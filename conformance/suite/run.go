@@ -396,6 +396,7 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, strings.TrimPrefix(string(rune('a'+p.attempt-1)), "a"))
 		p.result.Started, p.result.Prefix, p.result.Steps = time.Now(), w.Prefix, slices.Clone(p.scenario.Steps)
 		late = r.watch.begin()
+		w.stall = late
 		if ctx.Err() != nil {
 			return gctx, w.Stopped()
 		}

@@ -15,7 +15,14 @@ type watch struct {
 
 // lateness is the longest delay since begin.
 type lateness struct {
+	watch *watch
 	worst time.Duration
+}
+
+func (l *lateness) longest() time.Duration {
+	l.watch.mu.Lock()
+	defer l.watch.mu.Unlock()
+	return l.worst
 }
 
 const watchStep = 5 * time.Millisecond
@@ -41,7 +48,7 @@ func (w *watch) saw(late time.Duration) {
 }
 
 func (w *watch) begin() *lateness {
-	l := &lateness{}
+	l := &lateness{watch: w}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.open[l] = struct{}{}

@@ -32,6 +32,7 @@ type World struct {
 	ctx   context.Context
 	start time.Time
 	late  func(time.Duration) // for tests of the suite: as if a sleep had been late
+	stall *lateness           // nil where no scenario is repeated
 
 	mu       sync.Mutex
 	events   []report.Event
@@ -108,6 +109,15 @@ func (w *World) couldHideAFault(stall time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.spares) > 0 && slices.Min(w.spares) < stall
+}
+
+// Stalled returns the longest time for which this machine has stood still since the scenario began.
+func (w *World) Stalled() time.Duration {
+	if w.stall == nil {
+		return 0
+	}
+	time.Sleep(2 * watchStep) // a stall that has just ended may not be noted yet
+	return w.stall.longest()
 }
 
 // Key makes the real key of a name that a feature file uses.

@@ -19,6 +19,7 @@ import (
 	"github.com/cucumber/godog"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/internal/overlap"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/features"
@@ -222,6 +223,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 		w: w, t: t, names: map[string]int{}, paused: map[int]bool{}, conns: map[place]*conn{},
 		asks: map[ask]moment{}, held: map[ask]held{}, many: map[string][]held{},
 	}
+	overlap.Watch(sc, w, s.mayHaveTwoHolders)
 	s.steps(sc)
 	s.historySteps(sc)
 }

@@ -196,14 +196,16 @@ func (s *scenario) all() []rig.Grant {
 func (s *scenario) distinct() error {
 	list := s.all()
 	s.w.Note("", "%d tokens were seen", len(list))
-	err := rig.CheckTokens(list, false)
-	return s.w.Expect(err == nil, "no token to be granted twice", fmt.Sprint(err))
+	if err := rig.CheckTokens(list, false); err != nil {
+		return s.w.Unsafe("no token to be granted twice", err.Error())
+	}
+	return nil
 }
 
 // rising compares the tokens of grants that were asked for one after the other.
 func (s *scenario) rising() error {
 	err := rig.CheckRising(s.all())
-	return s.w.Expect(err == nil, "a later grant to have a greater token than an earlier one", fmt.Sprint(err))
+	return s.expectSafe(err == nil, "a later grant to have a greater token than an earlier one", fmt.Sprint(err))
 }
 
 func (s *scenario) risingAtEach() error {
@@ -211,7 +213,7 @@ func (s *scenario) risingAtEach() error {
 	for id := 1; id <= nodes; id++ {
 		err := rig.CheckRising(slices.DeleteFunc(slices.Clone(list), func(g rig.Grant) bool { return g.Node != id }))
 		if err != nil {
-			return s.w.Fail("tokens to rise at each node", s.label(id)+": "+err.Error())
+			return s.w.Unsafe("tokens to rise at each node", s.label(id)+": "+err.Error())
 		}
 	}
 	return nil
@@ -231,7 +233,7 @@ func (s *scenario) laterAbove() error {
 	if len(one) == 0 || len(other) == 0 {
 		return fmt.Errorf("one of the sides has granted nothing")
 	}
-	return s.w.Expect(slices.Max(one) < slices.Min(other), fmt.Sprintf("the side promoted later to give only tokens above %d, the greatest of node one", slices.Max(one)), strconv.FormatUint(slices.Min(other), 10))
+	return s.expectSafe(slices.Max(one) < slices.Min(other), fmt.Sprintf("the side promoted later to give only tokens above %d, the greatest of node one", slices.Max(one)), strconv.FormatUint(slices.Min(other), 10))
 }
 
 // above takes a key at the active: its token is above all that were seen.
@@ -247,7 +249,11 @@ func (s *scenario) above() error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.Op == 'A' && a.Token > highest, fmt.Sprintf("a token above %d, the greatest that was seen before", highest), a.Text)
+	expected := fmt.Sprintf("a token above %d, the greatest that was seen before", highest)
+	if a.Op != 'A' {
+		return s.w.Fail(expected, a.Text)
+	}
+	return s.expectSafe(a.Token > highest, expected, a.Text)
 }
 
 // load is a workload of Go clients.
@@ -310,7 +316,7 @@ func (s *scenario) locks() error {
 	ops := s.stopWork()
 	switch verdict, why := history.Check(ops, 10*time.Second); verdict {
 	case history.Bad:
-		return s.w.Fail("a linearizable history: one holder at a time, with rising tokens", why)
+		return s.expectSafe(false, "a linearizable history: one holder at a time, with rising tokens", why)
 	case history.Unknown:
 		return s.w.NotJudged("the calls of the clients could not be judged: %s", why)
 	}

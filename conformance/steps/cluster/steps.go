@@ -267,7 +267,11 @@ func (s *scenario) greaterHolds(name string) error {
 		if held {
 			return s.w.Expect(a.Op == 'R', fmt.Sprintf("the grant with the greater token, %d, to be held still", token), a.Text)
 		}
-		return s.w.Expect(a.Op == 'E' && a.Code == "not-held", fmt.Sprintf("not-held for the lower token, %d", token), a.Text)
+		expected := fmt.Sprintf("not-held for the lower token, %d", token)
+		if a.Op == 'R' {
+			return s.expectSafe(false, expected, a.Text)
+		}
+		return s.w.Expect(a.Op == 'E' && a.Code == "not-held", expected, a.Text)
 	}
 	for k, h := range s.held {
 		if k.key == key && h.token != greatest {

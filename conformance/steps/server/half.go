@@ -15,6 +15,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/overlap"
 	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/report"
@@ -184,6 +185,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 		}
 		return ctx, nil
 	})
+	overlap.Watch(sc, w, func() bool { return false })
 	s.steps(sc)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cucumber/godog"
 
 	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )
@@ -585,8 +586,8 @@ func (s *scenario) grantedAtEnd(late time.Duration) func(conn, key, holder strin
 			return err
 		}
 		what := conn + " to be granted " + key
-		if err := s.notEarlier(what, a.At, before.earliest+before.lease); err != nil {
-			return err
+		if early, isEarly := errors.AsType[*report.Failure](s.notEarlier(what, a.At, before.earliest+before.lease)); isEarly {
+			return s.w.Unsafe(early.Expected, early.Seen)
 		}
 		return s.notLater(what, a.At, before.read+before.lease, late)
 	}
@@ -727,7 +728,10 @@ func (s *scenario) greater(conn, key, conn2, key2 string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.token > b.token, fmt.Sprintf("a token greater than %d, which was granted before", b.token), strconv.FormatUint(a.token, 10))
+	if a.token > b.token {
+		return nil
+	}
+	return s.w.Unsafe(fmt.Sprintf("a token greater than %d, which was granted before", b.token), strconv.FormatUint(a.token, 10))
 }
 
 // manyTokens acquires and releases keys one after the other over several
@@ -744,7 +748,7 @@ func (s *scenario) manyTokens(n, conns, keys int) error {
 			return err
 		}
 		if a.Token <= last {
-			return s.w.Fail(fmt.Sprintf("a token greater than %d, that of the grant before", last), a.Text)
+			return s.w.Unsafe(fmt.Sprintf("a token greater than %d, that of the grant before", last), a.Text)
 		}
 		last = a.Token
 		if err := s.release(conn, key); err != nil {
