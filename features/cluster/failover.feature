@@ -199,6 +199,18 @@ Feature: A failover keeps locks and queues
       Then soon exactly one node grants, and goes on alone
       And the others redirect to the active
 
+    @N-12.6-lower-steps-down @cluster @must @without-quorum @needs-partitions @timed
+    Scenario: Of two active nodes the one of lower priority steps down
+      Given a cluster that serves
+      And the suite polls all nodes for grants
+      When node one is cut off from nodes two and three
+      Then a node serves on the side of nodes two and three within the failover time
+      When 0.5 s pass
+      And the partition is healed
+      Then soon exactly one node grants, and goes on alone
+      And node one is the active
+      And node one has never redirected
+
     @N-12.6-greater-token @cluster @must @without-quorum @needs-partitions @timed
     Scenario: Of two grants of one key the one with the greater token stays
       Given a cluster that serves

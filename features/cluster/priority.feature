@@ -65,6 +65,15 @@ Feature: One node is active, and the next one by priority takes over
       And door is held at the active
       And Ann can release door at the active
 
+    @N-12.1-two-nodes @cluster @must @without-quorum @timed
+    Scenario: An even number of nodes fails over, too
+      Given a cluster of two nodes that serves
+      And Ann holds door at node one
+      And nothing happens for 1 s
+      When node one is killed
+      Then a node serves within the failover time
+      And door is held at the active
+
     @N-12.1-alone @cluster @must @without-quorum
     Scenario: A node that starts alone serves
       Given three nodes that are not running
@@ -96,6 +105,15 @@ Feature: One node is active, and the next one by priority takes over
       answers no-active, or refuses the connection.
       Given a cluster that serves
       Then node one is asked to stop under load, and its first M names a node that serves
+
+    @N-12.1-ctrl-c @cluster @must
+    Scenario: Ctrl+C hands off the role and the locks before the first redirect
+      Ctrl+C is the signal SIGINT. In the other scenarios, a node is asked to stop with SIGTERM.
+      Given a cluster that serves
+      And Ann takes 20 keys at node one
+      Then node one is interrupted with Ctrl+C under load, and its first M names a node that serves
+      And what Ann holds is still held at the active
+      And node one ends
 
     @N-12.1-work-goes-on @cluster @must
     Scenario: No acquire fails while a node hands off its role

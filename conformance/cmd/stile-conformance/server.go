@@ -19,7 +19,7 @@ import (
 
 type serverCommand struct {
 	Addr   string `xor:"target" required:"" placeholder:"HOST:PORT" help:"The server's address. The server may be in use: the suite acquires only keys below conformance/, with leases of at most 5 s, and releases them all."`
-	Launch string `xor:"target" required:"" placeholder:"TEMPLATE" help:"Certify a cluster: the command that starts one node. The suite starts three, and stops, pauses, kills and partitions them. Clusters have their own certificate; use --addr to certify the answers of one node."`
+	Launch string `xor:"target" required:"" placeholder:"TEMPLATE" help:"Certify a cluster: the command that starts one node. The suite starts two or three, and stops, pauses, kills and partitions them. Clusters have their own certificate; use --addr to certify the answers of one node."`
 
 	FailoverWithin time.Duration `default:"${failover}" help:"With --launch: how long a failover may take (${default})."`
 	StartWithin    time.Duration `default:"${start}" help:"With --launch: how long a cluster may take from its start until it serves (${default})."`
@@ -51,7 +51,7 @@ func limitsHelp() string {
 func (*serverCommand) Help() string {
 	var b strings.Builder
 	b.WriteString("With --launch, the template is the command line of a node. The suite runs it without a shell, but quotes and backslashes work as in a shell. " +
-		"A wrapper has to exec the node or to pass SIGTERM on; SIGKILL, SIGSTOP and SIGCONT go to the whole process group. " +
+		"A wrapper has to exec the node or to pass SIGTERM and SIGINT on; SIGKILL, SIGSTOP and SIGCONT go to the whole process group. " +
 		"Nodes don't inherit STILE_ variables. The placeholders are:\n\n")
 	for _, p := range cluster.Placeholders {
 		fmt.Fprintf(&b, "{%s}: %s.\n\n", p.Name, p.Meaning)

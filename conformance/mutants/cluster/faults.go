@@ -49,6 +49,9 @@ const (
 	watchersNotTold    = "watchers-not-told"
 	needsNoMajority    = "needs-no-majority"
 	defaultShortens    = "default-shortens"
+	diesOfCtrlC        = "dies-of-ctrl-c"
+	needsOddCount      = "needs-an-odd-count"
+	higherStepsDown    = "higher-steps-down"
 )
 
 const (
@@ -66,10 +69,11 @@ func (f *front) standby() bool { return f.index > 1 }
 
 // list is the list of peers that the node is given.
 func (f *front) list() string {
-	switch f.fault {
-	case anotherOrder:
+	switch {
+	case len(f.peers) < 3:
+	case f.fault == anotherOrder:
 		return fmt.Sprintf("%s#0,%s#2,%s#1", f.peers[0], f.peers[2], f.peers[1])
-	case lowestFirst:
+	case f.fault == lowestFirst:
 		return fmt.Sprintf("%s#2,%s#1,%s#0", f.peers[2], f.peers[1], f.peers[0])
 	}
 	return strings.Join(f.peers, ",")
@@ -102,7 +106,7 @@ func (f *front) begin() {
 			f.watches = true
 			go f.watch(f.peers[0])
 		}
-	case belowTheOtherSide, lowerTokenStays:
+	case belowTheOtherSide, lowerTokenStays, higherStepsDown:
 		if !f.standby() {
 			f.watches = true
 			go f.watch(f.peers[1])
@@ -183,6 +187,12 @@ func (f *front) instead(r []string) string {
 		if acquire && f.stopping && !f.standby() {
 			return "E A " + key + " no-active"
 		}
+	case higherStepsDown:
+		if f.silent() {
+			f.lastSilence = time.Now()
+		} else if acquire && time.Since(f.lastSilence) < silence {
+			return "M A " + key + " " + f.peers[1] // and then it takes the role back
+		}
 	case noPing:
 		if op == "P" && f.standby() {
 			return "E P " + key + " no-active"
@@ -260,7 +270,7 @@ func (f *front) toClient(c *client, a []string) []string {
 	switch a[0] {
 	case "A":
 		f.moved = time.Time{}
-		if f.fault == noFailover && f.standby() {
+		if (f.fault == noFailover || f.fault == needsOddCount && len(f.peers) == 2) && f.standby() {
 			return []string{"E", "A", a[1], "no-active"}
 		}
 		f.loseWaitersGrants(a, asked)
@@ -336,7 +346,7 @@ func (f *front) redirect(a []string, asked request) []string {
 		}
 	case releaseMisled:
 		if op == "R" {
-			a[3] = f.peers[2]
+			a[3] = f.peers[len(f.peers)-1]
 		}
 	case keepRefused:
 		if op == "K" {

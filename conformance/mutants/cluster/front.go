@@ -50,6 +50,8 @@ type front struct {
 	heard    time.Time // when the watched peer last answered
 	gone     bool      // it refuses connections
 	cut      bool      // it was silent once while this node served
+
+	lastSilence time.Time // of the watched peer
 }
 
 // Main runs a node: NAME STILED LISTEN ADVERTISE PEERS INDEX STATE_DIR.
@@ -120,7 +122,10 @@ func (f *front) run(stiled string) (int, error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, os.Interrupt)
 	go func() {
-		<-stop
+		if <-stop == os.Interrupt && f.fault == diesOfCtrlC {
+			_ = node.Process.Kill() // it may have ended
+			return
+		}
 		f.mu.Lock()
 		f.stopping = true
 		f.mu.Unlock()

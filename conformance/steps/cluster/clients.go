@@ -386,7 +386,7 @@ func (s *scenario) allAre(list []held, answer, word, where string) error {
 
 // firstMoved sends acquires to a node until it redirects, and follows the redirect
 // at once.
-func (s *scenario) firstMoved(where string) error {
+func (s *scenario) firstMoved(where, how string) error {
 	n, err := s.node(where)
 	if err != nil {
 		return err
@@ -413,7 +413,7 @@ func (s *scenario) firstMoved(where string) error {
 	for i := 0; s.w.Now() < end; i++ {
 		// Send some requests first, so that the node stops under load.
 		if i == 20 {
-			if err := s.do(where, "asked to stop"); err != nil {
+			if err := s.do(where, how); err != nil {
 				return err
 			}
 		}

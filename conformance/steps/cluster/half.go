@@ -45,7 +45,7 @@ const (
 	StartWithin    = 10 * time.Second
 )
 
-// nodes is the size of a cluster: one node fails, one takes over, and one sees
+// nodes is the size of a usual cluster: one node fails, one takes over, and one sees
 // both.
 const nodes = 3
 
@@ -85,14 +85,14 @@ func (t *target) close() error {
 }
 
 // open chooses the addresses of a cluster. It starts nothing.
-func (t *target) open(name string) (*rig.Cluster, error) {
+func (t *target) open(name string, size int) (*rig.Cluster, error) {
 	dir := filepath.Join(t.dir, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	var c *rig.Cluster
 	c, err := rig.New(rig.Options{
-		Nodes: nodes, Relays: true, Dir: dir,
+		Nodes: size, Relays: true, Dir: dir,
 		Command: func(n *rig.Node) []string { return t.Launch.command(n, c.Addrs()) },
 	})
 	if err != nil {
@@ -116,7 +116,7 @@ func (t *target) prepare(ctx context.Context) (found suite.Target, err error) {
 	if t.dir, err = os.MkdirTemp("", "stile-conformance-"); err != nil {
 		return found, err
 	}
-	c, err := t.open("prepare")
+	c, err := t.open("prepare", nodes)
 	if err != nil {
 		return found, err
 	}

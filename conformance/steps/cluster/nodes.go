@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +21,7 @@ type scenario struct {
 	t *target
 	c *rig.Cluster
 
+	size   int            // of the cluster, if it is not the usual one
 	names  map[string]int // "one" to the id of the node
 	active int            // the id of the node that serves, as far as was seen; 0: none yet
 	paused map[int]bool
@@ -83,7 +86,7 @@ func (s *scenario) labelOf(addr string) string {
 // open chooses the addresses of the scenario's cluster, whose nodes have their
 // names by their place in the list until it is known which one serves.
 func (s *scenario) open() error {
-	c, err := s.t.open(strings.ReplaceAll(strings.Trim(s.w.Prefix, "/"), "/", "-"))
+	c, err := s.t.open(strings.ReplaceAll(strings.Trim(s.w.Prefix, "/"), "/", "-"), cmp.Or(s.size, nodes))
 	if err != nil {
 		return s.w.NotJudged("%v", err)
 	}
@@ -92,7 +95,7 @@ func (s *scenario) open() error {
 		s.t.keepLogs(c, s.w.Scenario.ID)
 		c.Close()
 	})
-	for i, name := range order {
+	for i, name := range order[:len(c.Nodes())] {
 		s.names[name] = i + 1
 		s.w.Note("", "node %d listens on %s and is known as %s", i+1, c.Node(i+1).Listen, c.Node(i+1).Advertise)
 	}
@@ -179,6 +182,11 @@ func (s *scenario) serves() error {
 	}
 	s.w.Note("", "node %d serves, and is called one", s.active)
 	return s.w.Sleep(suite.Joined)
+}
+
+func (s *scenario) twoServe() error {
+	s.size = 2
+	return s.serves()
 }
 
 // alive are the nodes that run and are not paused.
@@ -353,6 +361,8 @@ func (s *scenario) do(what, how string) error {
 		s.forget(n)
 	case "asked to stop":
 		n.Terminate()
+	case "interrupted with Ctrl+C":
+		n.Signal(os.Interrupt)
 	case "paused":
 		n.Pause()
 		s.paused[n.ID] = true

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,6 +28,7 @@ type polls struct {
 	grants []rig.Grant
 	selves []string       // redirects of a node to itself
 	word   map[int]string // what a node says at present
+	moved  map[int]string // the first redirect of each node
 }
 
 // poll starts the polls.
@@ -34,7 +36,7 @@ func (s *scenario) poll() error {
 	if s.polls != nil {
 		return nil
 	}
-	p := &polls{s: s, stop: make(chan struct{}), word: map[int]string{}}
+	p := &polls{s: s, stop: make(chan struct{}), word: map[int]string{}, moved: map[int]string{}}
 	s.polls = p
 	for _, n := range s.c.Nodes() {
 		p.wg.Go(func() { p.ask(n) })
@@ -89,11 +91,13 @@ func (p *polls) ask(n *rig.Node) {
 			p.says(n, "grants")
 			d.ask(fmt.Sprintf("R %s %d", key, a.Token), suite.Answer)
 		case 'M':
+			seen := fmt.Sprintf("%s at %.3f s: %s", p.s.label(n.ID), p.s.w.Now().Seconds(), a.Text)
+			p.mu.Lock()
+			p.moved[n.ID] = cmp.Or(p.moved[n.ID], seen)
 			if a.Addr == n.Advertise {
-				p.mu.Lock()
-				p.selves = append(p.selves, fmt.Sprintf("%s at %.3f s: %s", p.s.label(n.ID), p.s.w.Now().Seconds(), a.Text))
-				p.mu.Unlock()
+				p.selves = append(p.selves, seen)
 			}
+			p.mu.Unlock()
 			p.says(n, "redirects to "+p.s.labelOf(a.Addr))
 		default:
 			p.says(n, "answers "+strings.Join(slices.DeleteFunc([]string{string(rune(a.Op)), a.Code}, func(s string) bool { return s == "" }), " "))
@@ -177,6 +181,17 @@ func (s *scenario) noSelf() error {
 	s.polls.mu.Lock()
 	defer s.polls.mu.Unlock()
 	return s.w.Expect(len(s.polls.selves) == 0, "no node to name itself in M", strings.Join(s.polls.selves[:min(1, len(s.polls.selves))], ""))
+}
+
+// neverRedirected tells a node that has stayed active from one that has stepped down and taken the role back.
+func (s *scenario) neverRedirected(what string) error {
+	n, err := s.node(what)
+	if err != nil {
+		return err
+	}
+	s.polls.mu.Lock()
+	defer s.polls.mu.Unlock()
+	return s.w.Expect(s.polls.moved[n.ID] == "", what+" to stay active, because its priority is higher", s.polls.moved[n.ID])
 }
 
 // all is every grant that this scenario has seen.

@@ -20,6 +20,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 
 	// Nodes and the network between them.
 	sc.Step(`^a cluster that serves$`, s.serves)
+	sc.Step(`^a cluster of two nodes that serves$`, s.twoServe)
 	sc.Step(`^three nodes that were started at once$`, s.startAtOnce)
 	sc.Step(`^three nodes that are not running$`, s.open)
 	sc.Step(`^(node \w+|the active) is (killed|asked to stop|paused|resumed|started|killed and started at once)$`, s.do)
@@ -44,9 +45,10 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^the suite polls all nodes for grants$`, s.poll)
 	sc.Step(`^for 3 s no node grants but (node \w+|the active)$`, func(n string) error { return s.onlyGrants(n, suite.Partitioned) })
 	sc.Step(`^soon exactly one node grants, and goes on alone$`, s.oneGrants)
+	sc.Step(`^(node \w+) has never redirected$`, s.neverRedirected)
 	sc.Step(`^no node has named itself$`, s.noSelf)
 	sc.Step(`^each node answers its first request as one that is starting$`, s.answeredAtStart)
-	sc.Step(`^(node \w+) is asked to stop under load, and its first M names a node that serves$`, s.firstMoved)
+	sc.Step(`^(node \w+) is (asked to stop|interrupted with Ctrl\+C) under load, and its first M names a node that serves$`, s.firstMoved)
 
 	// What clients do.
 	sc.Step(`^(\w+) (holds|waits for) (\S+?)(?: for at most ([\d.]+) s)?(?: with a lease of ([\d.]+) s)?(?: under the nonce (\S+))?`+at,
