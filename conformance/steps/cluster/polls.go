@@ -121,6 +121,15 @@ func (p *polls) seen() []rig.Grant {
 	return slices.Clone(p.grants)
 }
 
+// span returns the time from the first to the last grant whose request was sent after a moment.
+func (p *polls) span(after time.Time) time.Duration {
+	grants := slices.DeleteFunc(p.seen(), func(g rig.Grant) bool { return !g.Sent.After(after) })
+	if len(grants) == 0 {
+		return 0
+	}
+	return grants[len(grants)-1].Sent.Sub(grants[0].At)
+}
+
 // givers returns the nodes that granted requests sent after the given time, as ids
 // and as text.
 func (s *scenario) givers(after time.Time) (ids []int, words string) {
@@ -150,25 +159,19 @@ func (s *scenario) onlyGrants(what string, d time.Duration) error {
 }
 
 // oneGrants waits until exactly one node grants, and does so for a while. The
-// role may go to the node of highest priority before that.
+// role may go to the node of highest priority before that. A slow answer interrupts nothing.
 func (s *scenario) oneGrants() error {
 	began := s.w.Now()
-	alone, since := 0, began
-	for {
-		start := time.Now()
+	for since := time.Now(); ; {
 		if err := s.w.Sleep(4 * suite.PollEvery); err != nil {
 			return err
 		}
-		ids, seen := s.givers(start)
-		switch {
-		case len(ids) != 1:
-			alone = 0
-		case ids[0] != alone:
-			alone, since = ids[0], s.w.Now()
-		}
-		if alone != 0 && s.w.Now()-since >= suite.Alone {
-			s.active = alone
-			s.w.Note("", "%s alone serves", s.label(alone))
+		ids, seen := s.givers(since)
+		if len(ids) > 1 {
+			since = time.Now()
+		} else if len(ids) == 1 && s.polls.span(since) >= suite.Alone {
+			s.active = ids[0]
+			s.w.Note("", "%s alone serves", s.label(s.active))
 			return nil
 		}
 		if s.w.Now()-began > suite.Settled+suite.Alone {

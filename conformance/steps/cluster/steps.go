@@ -72,8 +72,8 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^(\w+) gets a redirect to (node \w+|the active) for each of these`+at, s.redirects)
 	sc.Step(`^(\w+) gets the answer of a server to each of these`+at, s.table)
 	sc.Step(`^(\w+) is granted (\S+)`+at, s.granted)
-	sc.Step(`^(\w+) is not granted (\S+)`+at, s.notGranted)
-	sc.Step(`^(\w+) gets no grant of (\S+)`+at, s.getsNoGrant)
+	sc.Step(`^(\w+) is not granted (\S+)`+at, s.notGranted(", which another node has granted to somebody else"))
+	sc.Step(`^(\w+) gets no grant of (\S+)`+at, s.notGranted(" by a node that reaches no majority"))
 	sc.Step(`^(\w+) is told of (?:his|her) grant of (\S+) again`+at, s.toldAgain)
 	sc.Step(`^(\w+) has received nothing`+at, s.quiet)
 	sc.Step(`^(\w+) is sent to the successor for (\S+) at (node \w+), and it serves$`, s.sentOn)
@@ -159,34 +159,22 @@ func (s *scenario) table(who, where string, rows *godog.Table) error {
 	return nil
 }
 
-func (s *scenario) notGranted(who, key, where string) error {
-	c, err := s.at(who, where)
-	if err != nil {
-		return err
+// notGranted lets a node with a quorum close the connection, as it may not know whether the request took effect (SPEC.md 12.7).
+func (s *scenario) notGranted(reason string) func(who, key, where string) error {
+	return func(who, key, where string) error {
+		c, err := s.at(who, where)
+		if err != nil {
+			return err
+		}
+		a, err := c.Answer('A', s.w.Key(key), suite.Answer)
+		if errors.As(err, new(lines.Closed)) && s.w.Target.Has["quorum"] {
+			return nil
+		}
+		if err != nil {
+			return c.Missing("an answer other than a grant", err)
+		}
+		return s.expectSafe(a.Op != 'A', fmt.Sprintf("%s not to be granted %s%s", who, key, reason), a.Text)
 	}
-	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
-	if err != nil {
-		return c.Missing("an answer other than a grant", err)
-	}
-	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s, which another node has granted to somebody else", who, key), a.Text)
-}
-
-// getsNoGrant is notGranted where the node may also close the connection, as it does not know whether
-// the request took effect.
-func (s *scenario) getsNoGrant(who, key, where string) error {
-	c, err := s.at(who, where)
-	if err != nil {
-		return err
-	}
-	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
-	var closed lines.Closed
-	switch {
-	case errors.As(err, &closed):
-		return nil
-	case err != nil:
-		return c.Missing("an answer other than a grant, or the end of the connection", err)
-	}
-	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s by a node that reaches no majority", who, key), a.Text)
 }
 
 // sentOn expects a waiter to be redirected.
