@@ -7,6 +7,7 @@ conformance/cluster/testdata/stored/README.md describes the contents of the dire
 
 import contextlib
 import json
+import os
 import shutil
 import socket
 import subprocess
@@ -22,6 +23,11 @@ STORED = Path("conformance/cluster/testdata/stored")
 CERTIFICATES = Path("conformance/cmd/stile-conformance/testdata")
 YEAR = 365 * 24 * 3600
 TIE = "exit-of-a-stored-lock"
+TESTEE = "--testee=stile-testee-go"
+LAUNCH = (
+    "--launch=stiled --listen {listen} --advertise {advertise} --peers {peers} --state-dir {state_dir}"
+    " --admin=off --replication quorum"
+)
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -150,10 +156,11 @@ def record_directory(stiled: Path, name: str, size: int, has_quorum: bool) -> No
         tokens.write(f"{name} {size} {first} {last}\n")
 
 
-def record_certificate(programs: Path, name: str, profile: str) -> None:
-    command = [f"{programs}/stile-conformance", "client", f"--profile={profile}"]
-    command += [f"--testee={programs}/stile-testee-go"]
-    subprocess.run([*command, f"--certificate={CERTIFICATES}/certificate-{name}.json"], check=True)
+def record_certificate(programs: Path, name: str, *arguments: str) -> None:
+    """Runs the programs by their names, so that the certificate has no path of this machine."""
+    command = ["stile-conformance", *arguments, f"--certificate={CERTIFICATES}/certificate-{name}.json"]
+    path = f"{programs}{os.pathsep}{os.environ['PATH']}"
+    subprocess.run(command, env={**os.environ, "PATH": path}, check=True)
 
 
 def main(commit: str) -> None:
@@ -162,8 +169,9 @@ def main(commit: str) -> None:
     record_directory(programs / "stiled", f"{commit}-priority-three", 3, has_quorum=False)
     record_directory(programs / "stiled", f"{commit}-quorum", 1, has_quorum=True)
     record_directory(programs / "stiled", f"{commit}-quorum-three", 3, has_quorum=True)
-    record_certificate(programs, f"{commit}-basic", "basic")
-    record_certificate(programs, f"{commit}-client", "hello")
+    record_certificate(programs, f"{commit}-basic", "client", "--profile=basic", TESTEE)
+    record_certificate(programs, f"{commit}-client", "client", "--profile=hello", TESTEE)
+    record_certificate(programs, f"{commit}-cluster", "server", "--profile=quorum,keep", LAUNCH)
 
 
 if __name__ == "__main__":
