@@ -46,7 +46,7 @@ Feature: A failover keeps locks and queues
       When Bob releases door at the active
       Then Cid is granted door at the active
 
-    @N-12.4-lease @cluster @must @timed
+    @N-12.4-lease @cluster @safe @must @timed
     Scenario: A lease continues across a failover
       Given a cluster that serves
       And Ann holds door with a lease of 4 s at node one
@@ -57,7 +57,7 @@ Feature: A failover keeps locks and queues
       And Bob waits for door at the active
       Then Bob is granted door when the lease of Ann ends, later by the outage at most
 
-    @N-12.4-lease-in-a-handoff @cluster @must @timed
+    @N-12.4-lease-in-a-handoff @cluster @safe @must @timed
     Scenario: A lease continues across a handoff
       Given a cluster that serves
       And Ann holds door with a lease of 4 s at node one
@@ -68,7 +68,7 @@ Feature: A failover keeps locks and queues
       When Bob waits for door at the active
       Then Bob is granted door when the lease of Ann ends, later by the outage at most
 
-    @N-12.4-kept-lease @keep @must @timed
+    @N-12.4-kept-lease @keep @safe @must @needs-keep @timed
     Scenario: A renewed lease continues at the next active node
       Given a cluster that serves
       And Ann holds door with a lease of 1.5 s at node one
@@ -82,7 +82,7 @@ Feature: A failover keeps locks and queues
 
   Rule: 7.1 No setting shortens a lease that was granted
 
-    @N-7.1-default-keep @keep @must @timed
+    @N-7.1-default-keep @keep @safe @must @needs-keep @timed
     Scenario: After a failover, a keep that asks for the default shortens no lease
       The holder may count on a longer default, which the node before had.
       Given a cluster that serves
@@ -94,7 +94,7 @@ Feature: A failover keeps locks and queues
 
   Rule: 12.5 A node that was paused does not serve until it knows that no other took over
 
-    @N-12.5-woken @cluster @must @timed
+    @N-12.5-woken @cluster @safe @must @timed
     Scenario: An active node that resumes doesn't grant a key that another node has granted
       Given a cluster that serves
       And Ann holds door at node one
@@ -113,7 +113,7 @@ Feature: A failover keeps locks and queues
 
   Rule: 12.6 A failover loses only changes that were not replicated
 
-    @N-12.6-replicated @cluster @must @timed
+    @N-12.6-replicated @cluster @safe @must @timed
     Scenario: Changes answered a second before the active node is killed survive
       Given a cluster that serves
       And Ann takes 60 keys at node one
@@ -125,7 +125,7 @@ Feature: A failover keeps locks and queues
       And what Ann has released is free at the active
       And Ann can release the rest at the active
 
-    @N-12.6-nonces @resume @must @timed
+    @N-12.6-nonces @resume @safe @must @needs-resume @timed
     Scenario: Granted and spent nonces survive a failover
       Given a cluster that serves
       And Ann holds door under the nonce n1 at node one
@@ -143,7 +143,7 @@ Feature: A failover keeps locks and queues
       When Cid sends "A gate 5 20 n3" to the active
       Then Cid receives "E A gate spent" from the active
 
-    @N-12.6-shares @share @must @timed
+    @N-12.6-shares @share @safe @must @needs-share @timed
     Scenario: The permits of a semaphore survive a failover
       Given a cluster that serves
       And Ann sends "A door -1 20 /2" to node one
@@ -160,7 +160,7 @@ Feature: A failover keeps locks and queues
       Then Cid is granted door at the active
       And Bob can release door at the active
 
-    @N-12.6-restarted @cluster @must @timed
+    @N-12.6-restarted @cluster @safe @must @timed
     Scenario: Nothing is lost when the active node is killed and restarts at once
       The node restarts with an empty lock table, and the standbys have the complete one.
       Given a cluster that serves
@@ -174,7 +174,18 @@ Feature: A failover keeps locks and queues
       And what Ann holds is still held at the active
       And Ann can release the rest at the active
 
-    @N-12.6-under-load @cluster @must @timed
+    @N-12.6-broken-link @cluster @safe @must @needs-partitions @timed
+    Scenario: A standby whose link was broken for a moment catches up
+      Given a cluster that serves
+      When node one is reset by node two
+      And Ann takes 20 keys at node one
+      And the partition is healed
+      And 5 s pass
+      And node one is killed
+      Then a node serves within the failover time
+      And what Ann holds is still held at the active
+
+    @N-12.6-under-load @cluster @safe @must @timed
     Scenario: Tokens protect the resource when the active node is killed under load
       Given a cluster that serves
       And clients that take keys in turns
@@ -188,7 +199,7 @@ Feature: A failover keeps locks and queues
 
   Rule: 12.6 When two active nodes meet, one steps down
 
-    @N-12.6-step-down @cluster @must @needs-partitions @timed
+    @N-12.6-step-down @cluster @safe @must @needs-partitions @timed
     Scenario: After a partition exactly one node serves
       Given a cluster that serves
       And the suite polls all nodes for grants
@@ -211,7 +222,7 @@ Feature: A failover keeps locks and queues
       And node one is the active
       And node one has never redirected
 
-    @N-12.6-greater-token @cluster @must @without-quorum @needs-partitions @timed
+    @N-12.6-greater-token @cluster @safe @must @without-quorum @needs-partitions @timed
     Scenario: Of two grants of one key the one with the greater token stays
       Given a cluster that serves
       And the suite polls all nodes for grants
@@ -224,7 +235,44 @@ Feature: A failover keeps locks and queues
       Then soon exactly one node grants, and goes on alone
       And of the grants of door the one with the greater token holds, and no other
 
-    @N-12.6-one-way @cluster @must @needs-partitions @timed
+    @N-12.6-both-sides @cluster @safe @must @without-quorum @needs-partitions @timed
+    Scenario: A key that only one side of a partition has granted stays held
+      Given a cluster that serves
+      And the suite polls all nodes for grants
+      When node one is cut off from nodes two and three
+      Then a node serves on the side of nodes two and three within the failover time
+      When Ann holds door at node one
+      And Bob holds window at the active
+      And the partition is healed
+      Then soon exactly one node grants, and goes on alone
+      And door is held at the active
+      And window is held at the active
+
+    @N-12.6-kept-apart @keep @safe @must @needs-keep @without-quorum @needs-partitions @timed
+    Scenario: A lease that only one side of a partition has renewed continues
+      Given a cluster that serves
+      And the suite polls all nodes for grants
+      And Ann holds door with a lease of 5 s at node one
+      And nothing happens for 1 s
+      When node one is cut off from nodes two and three
+      Then a node serves on the side of nodes two and three within the failover time
+      When Ann keeps door for 20 s at the active
+      And the partition is healed
+      Then soon exactly one node grants, and goes on alone
+      When 2.5 s pass
+      Then door is held at the active
+
+    @N-12.6-waiters-told @cluster @must @without-quorum @needs-partitions @timed
+    Scenario: A node that steps down redirects its waiting clients
+      Given a cluster that serves
+      When node one is cut off from nodes two and three
+      Then a node serves on the side of nodes two and three within the failover time
+      When Ann holds door at node two
+      And Bob waits for door at node two
+      And the partition is healed
+      Then Bob is sent to the successor for door at node two, and it serves
+
+    @N-12.6-one-way @cluster @safe @must @needs-partitions @timed
     Scenario Outline: After a cut in one direction exactly one node serves
       Given a cluster that serves
       And node three is killed

@@ -43,16 +43,18 @@ Feature: One node is active, and the next one by priority takes over
       And the active is the live node of highest priority
       And the others redirect to the active
 
-    @N-12.1-next-in-order @cluster @must @without-quorum @timed
+    @N-12.1-next-in-order @cluster @safe @must @without-quorum @timed
     Scenario: The third node takes over if the second one is down
       Given a cluster that serves
+      And Ann holds door at node one
       And node two is killed
       And nothing happens for 1 s
       When node one is killed
       Then a node serves within the failover time
       And node three is the active
+      And door is held at the active
 
-    @N-12.1-one-survivor @cluster @must @without-quorum @timed
+    @N-12.1-one-survivor @cluster @safe @must @without-quorum @timed
     Scenario: The last node serves when two of three were killed
       Given a cluster that serves
       And Ann holds door at node one
@@ -65,7 +67,7 @@ Feature: One node is active, and the next one by priority takes over
       And door is held at the active
       And Ann can release door at the active
 
-    @N-12.1-two-nodes @cluster @must @without-quorum @timed
+    @N-12.1-two-nodes @cluster @safe @must @without-quorum @timed
     Scenario: An even number of nodes fails over, too
       Given a cluster of two nodes that serves
       And Ann holds door at node one
@@ -81,7 +83,7 @@ Feature: One node is active, and the next one by priority takes over
       Then a node serves within the startup time
       And node two is the active
 
-    @N-12.1-take-back @cluster @must @timed
+    @N-12.1-take-back @cluster @safe @must @timed
     Scenario: A node of higher priority becomes active again, and no client notices
       Given a cluster that serves
       And node one is killed
@@ -106,7 +108,7 @@ Feature: One node is active, and the next one by priority takes over
       Given a cluster that serves
       Then node one is asked to stop under load, and its first M names a node that serves
 
-    @N-12.1-ctrl-c @cluster @must
+    @N-12.1-ctrl-c @cluster @safe @must
     Scenario: Ctrl+C hands off the role and the locks before the first redirect
       Ctrl+C is the signal SIGINT. In the other scenarios, a node is asked to stop with SIGTERM.
       Given a cluster that serves
@@ -126,7 +128,7 @@ Feature: One node is active, and the next one by priority takes over
       Then no acquire of the clients has failed
       And their calls are linearizable
 
-    @N-12.1-nothing-lost @cluster @must @timed
+    @N-12.1-nothing-lost @cluster @safe @must @timed
     Scenario: All grants and releases survive a handoff
       Given a cluster that serves
       And Ann takes 60 keys at node one

@@ -52,6 +52,7 @@ const (
 	diesOfCtrlC        = "dies-of-ctrl-c"
 	needsOddCount      = "needs-an-odd-count"
 	higherStepsDown    = "higher-steps-down"
+	waitersStranded    = "waiters-stranded"
 )
 
 const (
@@ -358,6 +359,10 @@ func (f *front) redirect(a []string, asked request) []string {
 		}
 	case waitersNotTold:
 		if acquire && f.stopping && time.Since(asked.at) > 80*time.Millisecond {
+			return nil
+		}
+	case waitersStranded:
+		if acquire && f.granted && !f.stopping && f.standby() && asked.fields[2] == "0" {
 			return nil
 		}
 	case standbyGrants:

@@ -54,6 +54,7 @@ var Mutants = []mutants.Mutant{
 	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
 	{Name: higherStepsDown, Clause: "12.6", Fails: []string{"N-12.6-lower-steps-down"}},
+	{Name: waitersStranded, Clause: "12.3", Fails: []string{"N-12.6-waiters-told"}},
 	{Name: valuesForgotten, Clause: "12.4", Fails: []string{"N-12.4-values"}},
 	{Name: watchersNotTold, Clause: "12.3", Fails: []string{"N-12.3-watchers-too"}},
 	{Name: needsNoMajority, Clause: "12.7", Fails: []string{"N-12.7-partition"}},

@@ -25,7 +25,6 @@ type scenario struct {
 	names  map[string]int // "one" to the id of the node
 	active int            // the id of the node that serves, as far as was seen; 0: none yet
 	paused map[int]bool
-	wasCut bool
 	event  moment        // the newest thing that was done to a node or the network
 	outage time.Duration // from then until a node was seen to serve
 
@@ -34,6 +33,8 @@ type scenario struct {
 	held   map[ask]held
 	many   map[string][]held // the keys of takeMany, by client
 	probes int
+
+	askedApart bool // both sides of a partition may have granted a key
 
 	mu     sync.Mutex
 	grants []rig.Grant // all grants, except those of polls and load
@@ -442,7 +443,6 @@ func (s *scenario) cut(from, how, to string) error {
 		others = append(others, n.ID)
 	}
 	s.event.before = s.w.Now()
-	s.wasCut = true
 	s.w.Note("", "node %s %s node %s", from, how, to)
 	switch how {
 	case "is cut off from":

@@ -9,7 +9,7 @@ func (s *scenario) mayHaveSplit() bool {
 
 // mayHaveTwoHolders reports whether SPEC.md allows two holders of a key after what has happened to the cluster.
 func (s *scenario) mayHaveTwoHolders() bool {
-	return s.wasCut && !s.w.Target.Has["quorum"] || s.mayHaveSplit()
+	return s.askedApart && !s.w.Target.Has["quorum"] || s.mayHaveSplit()
 }
 
 // expectSafe is Expect for a check against two holders or a falling token. Its failure is final, unless a stall explains it.

@@ -114,6 +114,7 @@ func (s *scenario) highest() error {
 
 // asksFor tries to acquire the key, and accepts any answer.
 func (s *scenario) asksFor(who, key, where string) error {
+	s.askedApart = true
 	c, err := s.at(who, where)
 	if err != nil {
 		return err
