@@ -235,7 +235,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
-		certify(t, suite, "stiled-cluster", []string{"cluster"}, "server", "--software", version, "--launch",
+		certify(t, suite, "stiled-cluster", []string{"cluster", "safe"}, "server", "--software", version, "--launch",
 			stiled+" --listen {listen} --advertise {advertise} --peers {peers} --state-dir {state_dir} --admin=off")
 	})
 	t.Run("cluster with a majority", func(t *testing.T) {

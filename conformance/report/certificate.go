@@ -20,9 +20,9 @@ type Certificate struct {
 	Date     time.Time `json:"date"`
 	Seed     int64     `json:"seed"`
 	Features string    `json:"features"` // digest of the feature files
-	// Safety is "passed", "failed" or "not checked" for a client: see Safe.
+	// Safety is "passed", "failed" or "not checked" for a client or a cluster: see Safe.
 	Safety string `json:"safety,omitempty"`
-	// CheckByHand lists what a safe client must do beyond its scenarios.
+	// CheckByHand lists what a safe client or cluster must do beyond its scenarios.
 	CheckByHand []string  `json:"check_by_hand,omitempty"`
 	Profiles    []Profile `json:"profiles"`
 	Results     []Result  `json:"results"`
@@ -96,15 +96,24 @@ func NewCertificate(run *Run) *Certificate {
 		c.Results = append(c.Results, r)
 	}
 	for _, name := range run.Profiles {
+		if !run.canCertify(name) {
+			continue
+		}
 		p := sum(name, c.Results)
 		p.Passed = p.Passed && run.Complete && !run.Interrupted
 		c.Profiles = append(c.Profiles, p)
 	}
 	c.Safety = string(c.safety())
 	if c.safety() == safetyPassed {
-		c.CheckByHand = slices.Clone(byHand)
+		c.CheckByHand = c.byHand()
 	}
 	return c
+}
+
+// canCertify reports whether such a run checks all of a profile. Of the profiles of a single server, a cluster's run
+// checks only the few rules about redirects and failovers.
+func (r *Run) canCertify(profile string) bool {
+	return r.Half != "cluster" || slices.Contains([]string{"cluster", "quorum", Safe}, profile)
 }
 
 // belongs reports whether a scenario counts for the profile of that name.

@@ -4,11 +4,11 @@ import (
 	"slices"
 )
 
-// Safe is the profile on which the safety of a client rests (SPEC.md 17.3). Its scenarios have it as a tag, beside
-// their own profile.
+// Safe is the profile on which the safety of a client (SPEC.md 17.3) or of a cluster rests. Its scenarios have it as
+// a tag, beside their own profile.
 const Safe = "safe"
 
-// safety says whether the profile Safe was checked. Only a client has one.
+// safety says whether the profile Safe was checked. Only a client and a cluster have one.
 type safety string
 
 const (
@@ -27,10 +27,28 @@ var byHand = []string{
 	"The testee only passes on what the library says, and lists renew and enter if the library offers them.",
 }
 
+// clusterByHand is the same for a cluster, whose nodes share one machine in a run. The manual has the same list.
+var clusterByHand = []string{
+	"Leases run on a monotonic clock, and travel between nodes as the time that is left, never as a time of day.",
+	"Tokens also rise if the nodes' clocks differ or go back, and if a counter within the token overflows.",
+	"A node syncs what its tokens rest on to the disk before it grants. With the profile quorum, that holds for every answered change.",
+	"A standby that joins gets the whole table, however large, and every change that is made while the table is on its way.",
+	"The rules for priority and for majorities also hold with more than three nodes.",
+}
+
+func (c *Certificate) isOfCluster() bool { return c.Half == "cluster" }
+
+func (c *Certificate) byHand() []string {
+	if c.isOfCluster() {
+		return slices.Clone(clusterByHand)
+	}
+	return slices.Clone(byHand)
+}
+
 // safety follows from the results, so the certificates of every version of the suite have one.
 func (c *Certificate) safety() safety {
 	switch {
-	case c.Half != "client" && c.Half != "basic":
+	case c.Half != "client" && c.Half != "basic" && !c.isOfCluster():
 		return ""
 	case sum(Safe, c.Results).Must.Failed > 0:
 		return safetyFailed
@@ -40,11 +58,15 @@ func (c *Certificate) safety() safety {
 	return safetyUnchecked
 }
 
-// SafetyNote says in a sentence whether the safety of a client was checked. It is empty for other targets.
+// SafetyNote says in a sentence whether the safety of a client or a cluster was checked. It is empty for a single server.
 func (c *Certificate) SafetyNote() string {
+	target := "client"
+	if c.isOfCluster() {
+		target = "cluster"
+	}
 	return map[safety]string{
-		safetyPassed:    "Safety was checked: the client passed the profile safe.",
-		safetyFailed:    "Safety was checked, and the client is NOT safe: it failed a scenario of the profile safe.",
-		safetyUnchecked: "Safety was NOT checked, so this client may let two programs hold one lock. To check it, run the suite with --profile safe and without --tags.",
+		safetyPassed:    "Safety was checked: the " + target + " passed the profile safe.",
+		safetyFailed:    "Safety was checked, and the " + target + " is NOT safe: it failed a scenario of the profile safe.",
+		safetyUnchecked: "Safety was NOT checked, so this " + target + " may let two programs hold one lock. To check it, run the suite with --profile safe and without --tags.",
 	}[c.safety()]
 }

@@ -61,6 +61,33 @@ func TestEachReportSaysWhetherSafetyWasChecked(t *testing.T) {
 	}
 }
 
+func TestAClusterIsCertifiedOnlyForWhatWasChecked(t *testing.T) {
+	clusterRun := func(keep Outcome, profiles ...string) *Run {
+		return &Run{Half: "cluster", Complete: true, Profiles: profiles, Scenarios: []*Scenario{
+			{ID: "N-1.1-a", Profile: "cluster", Must: true, Outcome: Passed},
+			{ID: "N-1.1-b", Profile: "keep", Must: true, Outcome: keep, Tags: []string{Safe}},
+		}}
+	}
+	for _, c := range []struct {
+		run         *Run
+		badge, note string
+	}{
+		{clusterRun(Passed, "cluster", Safe, "keep"), ">cluster · safe<", "the cluster passed the profile safe.\nThe suite can't test the following, so check these by hand:\n  - " + clusterByHand[0]},
+		{clusterRun(Passed, "cluster", "keep"), ">cluster · safety not checked<", "NOT checked, so this cluster"},
+		{clusterRun(Failed, "cluster", Safe, "keep"), ">not safe<", "the cluster is NOT safe"},
+	} {
+		if badge := written(t, Badge, c.run); !strings.Contains(badge, c.badge) {
+			t.Errorf("no %q in %s", c.badge, badge)
+		}
+		if shown := written(t, terminal, c.run); !strings.Contains(shown, c.note) || !strings.Contains(shown, "keep     in part") {
+			t.Errorf("no %q, or keep is not shown as checked in part:\n%s", c.note, shown)
+		}
+		if certificate := written(t, WriteCertificate, c.run); strings.Contains(certificate, `"name": "keep"`) {
+			t.Errorf("keep is listed:\n%s", certificate)
+		}
+	}
+}
+
 func TestAServerHasNoWordOnSafety(t *testing.T) {
 	run := clientRun(Passed, "core")
 	run.Half = "server"
@@ -93,11 +120,13 @@ func TestSafetyCannotBeClaimed(t *testing.T) {
 }
 
 func TestTheGuideHasTheChecksByHand(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/internals/writing-a-client.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if list := "\n\n- " + strings.Join(byHand, "\n- ") + "\n\n"; !strings.Contains(string(guide), list) {
-		t.Errorf("the guide lacks this list:%s", list)
+	for page, checks := range map[string][]string{"internals/writing-a-client.md": byHand, "conformance.md": clusterByHand} {
+		guide, err := os.ReadFile("../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if list := "\n\n- " + strings.Join(checks, "\n- ") + "\n\n"; !strings.Contains(string(guide), list) {
+			t.Errorf("%s lacks this list:%s", page, list)
+		}
 	}
 }

@@ -120,14 +120,21 @@ func (t *Terminal) End(run *Run) {
 	}
 	fmt.Fprintln(t.w)
 	certificate := NewCertificate(run)
-	for _, p := range certificate.Profiles {
+	sums := slices.Clone(certificate.Profiles)
+	uncertified := slices.DeleteFunc(slices.Clone(run.Profiles), run.canCertify)
+	for _, name := range uncertified {
+		p := sum(name, certificate.Results)
+		p.Passed = false
+		sums = append(sums, p)
+	}
+	for _, p := range sums {
 		word := "not passed"
 		switch {
 		case p.Passed:
 			word = "passed"
 		case !run.Complete && p.Must == (Counts{}) && p.Should == (Counts{}):
 			continue
-		case !run.Complete:
+		case !run.Complete || !run.canCertify(p.Name):
 			word = "in part"
 		}
 		fmt.Fprintf(t.w, "%-8s %-10s  must: %s", p.Name, word, p.Must)
@@ -138,6 +145,9 @@ func (t *Terminal) End(run *Run) {
 	}
 	for _, line := range notRun(run) {
 		fmt.Fprintln(t.w, line)
+	}
+	if run.Complete && run.Half == "cluster" {
+		fmt.Fprintln(t.w, "To certify core and the other profiles of a single server, run the suite with --addr and the address of the active node.")
 	}
 	if !run.Complete {
 		fmt.Fprintf(t.w, "Only %s was run: this certifies no profile.\n", run.Selected)

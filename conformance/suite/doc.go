@@ -43,7 +43,7 @@
 // the id of a row is S-5.2-refused/no-key. Lint checks all this, and that no
 // two scenarios have the same name. Further tags:
 //
-//	@safe        belongs to the profile safe, too (SPEC.md 17.3)
+//	@safe        belongs to the profile safe, too (SPEC.md 10.1)
 //	@timed       judges moments: fails only where this machine kept the time
 //	@alone       does not run beside other scenarios
 //	@wall-clock  waits up to a minute for a time of day: starts first, and has

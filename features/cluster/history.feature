@@ -5,7 +5,7 @@ Feature: A mixed workload keeps its locks through faults
 
   Rule: 12.6 A fault loses at most the last changes, and with a majority none
 
-    @N-12.6-history @cluster @must @timed @long
+    @N-12.6-history @cluster @safe @must @timed @long
     Scenario: Under a mixed workload and faults no key has two holders, and every waiter is served
       Clients wait, give up, drop their connections, release early or late, and let leases expire.
       They also use renewals, shares, nonces and values if the nodes list their profiles.

@@ -5,7 +5,7 @@ Feature: A majority of the nodes decides
 
   Rule: 12.7 A node without a majority grants nothing
 
-    @N-12.7-last-node @quorum @must
+    @N-12.7-last-node @quorum @safe @must @needs-quorum
     Scenario: The last node answers no-active
       Given a cluster that serves
       When node two is killed
@@ -14,7 +14,7 @@ Feature: A majority of the nodes decides
 
   Rule: 12.7 A key has one holder at a time, also in a partition
 
-    @N-12.7-partition @quorum @must @needs-partitions @timed
+    @N-12.7-partition @quorum @safe @must @needs-quorum @needs-partitions @timed
     Scenario: In a partition only the side with a majority grants a key
       Given a cluster that serves
       And the suite polls all nodes for grants
@@ -33,7 +33,7 @@ Feature: A majority of the nodes decides
 
   Rule: 12.7 Answered changes are not lost
 
-    @N-12.7-all-killed @quorum @must @timed
+    @N-12.7-all-killed @quorum @safe @must @needs-quorum @timed
     Scenario: Locks survive the death of all nodes
       Given a cluster that serves
       And Ann takes 40 keys at node one

@@ -4,7 +4,7 @@ Feature: Tokens rise from one node to the next
 
   Rule: 8.1 No token is given twice, and tokens rise from a node to its successor
 
-    @N-8.1-failover @cluster @must @timed
+    @N-8.1-failover @cluster @safe @must @timed
     Scenario: A successor's tokens are greater than all tokens of the killed node
       Given a cluster that serves
       And Ann takes 20 keys at node one
@@ -14,7 +14,7 @@ Feature: Tokens rise from one node to the next
       Then all tokens are distinct
       And the tokens rise
 
-    @N-8.1-second-failover @cluster @must @without-quorum @timed
+    @N-8.1-second-failover @cluster @safe @must @without-quorum @timed
     Scenario: Tokens also rise in a second failover
       Given a cluster that serves
       And Ann takes 5 keys at node one
@@ -29,7 +29,7 @@ Feature: Tokens rise from one node to the next
       Then all tokens are distinct
       And the tokens rise
 
-    @N-8.1-handoff @cluster @must @timed
+    @N-8.1-handoff @cluster @safe @must @timed
     Scenario: Tokens rise when a node that stops hands off its role
       Given a cluster that serves
       And clients that take keys in turns
@@ -41,7 +41,7 @@ Feature: Tokens rise from one node to the next
       Then all tokens are distinct
       And the tokens rise
 
-    @N-8.1-all-restarted @cluster @must
+    @N-8.1-all-restarted @cluster @safe @must
     Scenario: Tokens rise when all nodes were killed and started again
       Given a cluster that serves
       And Ann takes 20 keys at node one
@@ -52,7 +52,7 @@ Feature: Tokens rise from one node to the next
       Then all tokens are distinct
       And the tokens rise
 
-    @N-8.1-restarted @cluster @must @timed
+    @N-8.1-restarted @cluster @safe @must @timed
     Scenario: Tokens rise when the active node is killed and restarts at once
       Given a cluster that serves
       And Ann takes 20 keys at node one
@@ -64,7 +64,7 @@ Feature: Tokens rise from one node to the next
 
   Rule: 8.1 In a partition the tokens of the side promoted later are the greater ones
 
-    @N-8.1-partition @cluster @must @without-quorum @needs-partitions @timed
+    @N-8.1-partition @cluster @safe @must @without-quorum @needs-partitions @timed
     Scenario: Two active sides grant no token twice, and the later side grants the greater ones
       Given a cluster that serves
       And the suite polls all nodes for grants
@@ -77,7 +77,7 @@ Feature: Tokens rise from one node to the next
       And the tokens of each node rise
       And the tokens of the side promoted later are above those of node one
 
-    @N-8.1-healed @cluster @must @without-quorum @needs-partitions @timed
+    @N-8.1-healed @cluster @safe @must @without-quorum @needs-partitions @timed
     Scenario: The first token after a partition is above those of both sides
       Given a cluster that serves
       And the suite polls all nodes for grants

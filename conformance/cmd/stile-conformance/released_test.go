@@ -67,6 +67,7 @@ func TestCertificatesOfOtherSuites(t *testing.T) {
 	for _, commit := range releases.Since("7eae1296") {
 		cases = append(cases, verification{file: commit + "-basic", says: "Safety was NOT checked"})
 		cases = append(cases, verification{file: commit + "-client", says: "Safety was NOT checked"})
+		cases = append(cases, verification{file: commit + "-cluster", says: "Safety was NOT checked, so this cluster"})
 	}
 	for _, c := range cases {
 		text, err := os.ReadFile("testdata/certificate-" + c.file + ".json")

@@ -106,7 +106,7 @@ func (t *target) open(name string, size int) (*rig.Cluster, error) {
 func (t *target) prepare(ctx context.Context) (found suite.Target, err error) {
 	found = suite.Target{
 		Target: report.Target{Name: t.Launch.text},
-		Judged: []string{"cluster"}, Missing: map[string]string{}, Has: map[string]bool{},
+		Judged: []string{"cluster", report.Safe}, Missing: map[string]string{}, Has: map[string]bool{},
 	}
 	if t.Logs != "" {
 		if err := os.MkdirAll(t.Logs, 0o755); err != nil {
@@ -193,7 +193,7 @@ func (t *target) hello(found *suite.Target, addr string) error {
 	}
 	found.Hello = "H 1 ADDR " + a.Profiles
 	for _, p := range strings.Split(a.Profiles, ",") {
-		if p == "-" || !slices.Contains(suite.Profiles, p) {
+		if p == "-" || p == report.Safe || !slices.Contains(suite.Profiles, p) {
 			continue
 		}
 		found.Profiles = append(found.Profiles, p)
