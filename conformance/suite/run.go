@@ -478,7 +478,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration, couldHideAFault
 		res.Reason = fmt.Sprintf("this machine was too busy in %d attempts; the last one %v", p.attempt, err)
 		p.again = left
 	case !p.scenario.Has("timed") && res.Outcome == report.Failed && off > r.config.SleepOff && p.attempt <= r.half.Rounds:
-		// A client has timers of its own, which a stall sets off in any scenario.
+		// A client or a cluster has timers of its own, which a stall sets off in any scenario.
 		res.Attempts = append(res.Attempts, fmt.Sprintf("failed while the machine stalled for %d ms: %v", off.Milliseconds(), failure))
 		p.again = true
 	case !p.scenario.Has("timed") || res.Outcome == report.NotJudged:

@@ -64,6 +64,8 @@ func Half(o Options) suite.Half {
 		// If too many clusters start at once, the machine delays their nodes, and
 		// scenarios fail.
 		Concurrency: 5,
+		// The links between the nodes pass through the suite, so its stall can spoil any scenario.
+		Rounds: 2,
 		// The longest scenario has up to twelve failovers and nine starts.
 		TimeLimit: time.Minute + 12*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
 	}

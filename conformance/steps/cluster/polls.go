@@ -172,7 +172,7 @@ func (s *scenario) oneGrants() error {
 		} else if len(ids) == 1 && s.polls.span(since) >= suite.Alone {
 			s.active = ids[0]
 			s.w.Note("", "%s alone serves", s.label(s.active))
-			return nil
+			return s.follow(suite.Settled) // a silent node may not have stepped down yet
 		}
 		if s.w.Now()-began > suite.Settled+suite.Alone {
 			return s.w.Fail(fmt.Sprintf("exactly one node to grant free keys after %v, and to go on with it for %v", suite.Settled, suite.Alone), "in the end "+seen)
