@@ -4,7 +4,7 @@ Feature: A failover keeps locks and queues
 
   Rule: 12.4 When a node becomes active
 
-    @N-12.4-places @resume @must @timed
+    @N-12.4-places @resume @safe @must @needs-resume @timed
     Scenario: Waiters with a nonce keep their places over a failover
       Given a cluster that serves
       And Ann holds door at node one
@@ -28,7 +28,7 @@ Feature: A failover keeps locks and queues
       When Dan releases door at the active
       Then Eve is granted door at the active
 
-    @N-12.4-places-in-a-handoff @resume @must @timed
+    @N-12.4-places-in-a-handoff @resume @safe @must @needs-resume @timed
     Scenario: Waiters with a nonce keep their places in a handoff
       Given a cluster that serves
       And Ann holds door at node one

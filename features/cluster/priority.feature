@@ -117,7 +117,7 @@ Feature: One node is active, and the next one by priority takes over
       And what Ann holds is still held at the active
       And node one ends
 
-    @N-12.1-work-goes-on @cluster @must
+    @N-12.1-work-goes-on @cluster @safe @must
     Scenario: No acquire fails while a node hands off its role
       Given a cluster that serves
       And clients that take keys in turns and try for 1 s only

@@ -121,7 +121,7 @@ Feature: Every node answers, and standbys redirect to the active one
       And Ann sends "A door 0.3 5" to node two
       Then the wait of Ann for door of 0.3 s ends in time at node two
 
-    @N-12.3-waiters-too @cluster @must
+    @N-12.3-waiters-too @cluster @safe @must
     Scenario: A node that hands off its role redirects waiting clients to its successor
       Given a cluster that serves
       And Ann holds door at node one

@@ -11,23 +11,30 @@ import (
 
 // grant is one token of a key.
 type grant struct {
+	share int           // how many may hold the key, this grant included
 	read  time.Duration // it had begun by then
 	until time.Duration // it can't have ended before
 	open  int           // requests with this token that no K has answered
 	last  time.Duration // when the newest of them was sent
 }
 
+// request stands for the acquires of a key on one connection.
+type request struct {
+	at    time.Duration // of the first
+	share int           // the greatest
+}
+
 // key is what the transcript says about one key.
 type key struct {
-	asked  map[string]time.Duration // the first acquire, by connection
+	asked  map[string]request // by connection
 	grants map[uint64]*grant
-	// isExempt is set by a share, and by a cancel, which doesn't tell which grant it ends.
-	isExempt bool
+	// isCancelled exempts the key, because a cancel doesn't tell which grant it ends.
+	isCancelled bool
 }
 
 type keys map[string]*key
 
-// Proven reports whether two grants of a key stood at the same time, however late the suite has read them.
+// Proven reports whether a key had more holders than it may have, however late the suite has read them.
 // A transcript proves nothing if it has a request that could end a grant in a way that is unknown here.
 func Proven(events []report.Event) bool {
 	all := keys{}
@@ -49,7 +56,7 @@ func Proven(events []report.Event) bool {
 
 func (all keys) of(name string) *key {
 	if all[name] == nil {
-		all[name] = &key{asked: map[string]time.Duration{}, grants: map[uint64]*grant{}}
+		all[name] = &key{asked: map[string]request{}, grants: map[uint64]*grant{}}
 	}
 	return all[name]
 }
@@ -67,11 +74,11 @@ func (all keys) sent(e report.Event) bool {
 		k := all.of(string(r.Key))
 		switch r.Op {
 		case 'A':
-			k.acquired(e, r.Share != 0)
+			k.acquired(e, int(r.Share))
 		case 'R', 'K', 'F':
 			k.grants[r.Token].mayEnd(e.At)
 		case 'C':
-			k.isExempt = true
+			k.isCancelled = true
 		case 'P', 'W':
 		default:
 			return false
@@ -80,11 +87,13 @@ func (all keys) sent(e report.Event) bool {
 	return true
 }
 
-func (k *key) acquired(e report.Event, isShared bool) {
-	k.isExempt = k.isExempt || isShared
-	if _, known := k.asked[e.Conn]; !known {
-		k.asked[e.Conn] = e.At
+func (k *key) acquired(e report.Event, share int) {
+	r, known := k.asked[e.Conn]
+	if !known {
+		r.at = e.At
 	}
+	r.share = max(r.share, share, 1)
+	k.asked[e.Conn] = r
 }
 
 func (g *grant) mayEnd(at time.Duration) {
@@ -102,13 +111,10 @@ func (all keys) received(e report.Event) {
 	}
 	k := all.of(string(a.Key))
 	g := k.grants[a.Token]
+	asked, wasAsked := k.asked[e.Conn]
 	switch {
-	case a.Op == 'A' && g == nil:
-		g = &grant{read: e.At}
-		k.grants[a.Token] = g
-		if asked, known := k.asked[e.Conn]; known {
-			g.until = asked + a.Lease
-		}
+	case a.Op == 'A' && g == nil && wasAsked:
+		k.grants[a.Token] = &grant{share: asked.share, read: e.At, until: asked.at + a.Lease}
 	case a.Op == 'K' && g != nil:
 		g.open--
 		if g.open == 0 {
@@ -117,13 +123,18 @@ func (all keys) received(e report.Event) {
 	}
 }
 
-// overlaps reports whether the key has two grants of which neither can have ended before the other began.
+// overlaps reports whether a grant was read while too many earlier ones can't have ended (SPEC.md 6.7).
 func (k *key) overlaps() bool {
-	for _, one := range k.grants {
-		for _, other := range k.grants {
-			if one != other && !k.isExempt && one.read < other.until && other.read < one.until {
-				return true
+	for _, last := range k.grants {
+		holders, allowed := 1, last.share
+		for _, g := range k.grants {
+			if g != last && g.read <= last.read && last.read < g.until && g.read < last.until {
+				holders++
+				allowed = min(allowed, g.share)
 			}
+		}
+		if holders > allowed && !k.isCancelled {
+			return true
 		}
 	}
 	return false

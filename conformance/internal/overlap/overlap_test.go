@@ -34,7 +34,7 @@ func TestProven(t *testing.T) {
 		"1 Ann > F door 7 1 =x; 1.1 Bob < A door 8 5":                               false,
 		"1 Ann > K door 7 0.1; 1.2 Bob < A door 8 5":                                false,
 		"1 Ann > C door n1; 1.1 Bob < A door 8 5":                                   false,
-		"1 Cid > A door 0 5 /2; 1.1 Bob < A door 8 5":                               false,
+		"1 Cid > A door 0 5 /2; 1.1 Cid < A door 8 5":                               true,
 		"1 Ann > 3 times R door 7; 1 Bob < A door 8 5":                              false,
 		"1 Ann > K door 7 3; 1.1 Ann < K door 7 3; 3.9 Bob < A door 8 5":            true,
 		"1 Ann > K door 7 3; 1.1 Ann < K door 7 3; 4 Bob < A door 8 5":              false,
@@ -42,6 +42,19 @@ func TestProven(t *testing.T) {
 		"0.3 Cid > A door 0 5; 7.1 Cid < A door 9 5; 7.2 Bob < A door 8 5":          false,
 	} {
 		if got := Proven(transcript(annHolds + rest)); got != want {
+			t.Errorf("%s: got %v", rest, got)
+		}
+	}
+}
+
+func TestShares(t *testing.T) {
+	const twoHold = "0 Ann > A door 0 5 /2; 0.1 Ann < A door 7 5; 0.2 Bob > A door 0 5 /2; 0.3 Bob < A door 8 5"
+	for rest, want := range map[string]bool{
+		"": false,
+		"; 1 Cid > A door 0 5 /3; 1.1 Cid < A door 9 5": true,
+		"; 1 Cid > A door 0 5 /2; 5.1 Cid < A door 9 5": false,
+	} {
+		if got := Proven(transcript(twoHold + rest)); got != want {
 			t.Errorf("%s: got %v", rest, got)
 		}
 	}
