@@ -96,7 +96,7 @@ func NewCertificate(run *Run) *Certificate {
 		c.Results = append(c.Results, r)
 	}
 	for _, name := range run.Profiles {
-		if !run.canCertify(name) {
+		if !canCertify(run.Half, name) {
 			continue
 		}
 		p := sum(name, c.Results)
@@ -110,10 +110,10 @@ func NewCertificate(run *Run) *Certificate {
 	return c
 }
 
-// canCertify reports whether such a run checks all of a profile. Of the profiles of a single server, a cluster's run
+// canCertify reports whether a half of the suite checks all of a profile. Of the profiles of a single server, a cluster's run
 // checks only the few rules about redirects and failovers.
-func (r *Run) canCertify(profile string) bool {
-	return r.Half != "cluster" || slices.Contains([]string{"cluster", "quorum", Safe}, profile)
+func canCertify(half, profile string) bool {
+	return half != "cluster" || slices.Contains([]string{"cluster", "quorum", Safe}, profile)
 }
 
 // belongs reports whether a scenario counts for the profile of that name.
@@ -211,7 +211,12 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 			complain("%s: the certificate leaves it out, but it doesn't exist or applies to every target", id)
 		}
 	}
+	// The suites without the profile Safe for clusters listed every profile of which they had run a scenario.
+	hasSafe := slices.ContainsFunc(slices.Collect(maps.Values(known)), func(k Known) bool { return k.Safe })
 	for _, p := range c.Profiles {
+		if hasSafe && !canCertify(c.Half, p.Name) {
+			complain("profile %s: the scenarios for a cluster can't certify it", p.Name)
+		}
 		s := sum(p.Name, c.Results)
 		if p.Must != s.Must || p.Should != s.Should {
 			complain("profile %s: its counts don't match the results", p.Name)

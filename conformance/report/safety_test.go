@@ -85,6 +85,12 @@ func TestAClusterIsCertifiedOnlyForWhatWasChecked(t *testing.T) {
 		if certificate := written(t, WriteCertificate, c.run); strings.Contains(certificate, `"name": "keep"`) {
 			t.Errorf("keep is listed:\n%s", certificate)
 		}
+		forged := NewCertificate(c.run)
+		forged.Profiles = append(forged.Profiles, sum("keep", forged.Results))
+		known := map[string]Known{"N-1.1-a": {Profile: "cluster", Must: true}, "N-1.1-b": {Profile: "keep", Must: true, Safe: true}}
+		if problems := forged.Verify("", known); len(problems) != 1 || !strings.HasPrefix(problems[0], "profile keep") {
+			t.Errorf("keep was added, and verify says %q", problems)
+		}
 	}
 }
 

@@ -121,11 +121,12 @@ func (t *Terminal) End(run *Run) {
 	fmt.Fprintln(t.w)
 	certificate := NewCertificate(run)
 	sums := slices.Clone(certificate.Profiles)
-	uncertified := slices.DeleteFunc(slices.Clone(run.Profiles), run.canCertify)
-	for _, name := range uncertified {
-		p := sum(name, certificate.Results)
-		p.Passed = false
-		sums = append(sums, p)
+	for _, name := range run.Profiles {
+		if !canCertify(run.Half, name) {
+			part := sum(name, certificate.Results)
+			part.Passed = false
+			sums = append(sums, part)
+		}
 	}
 	for _, p := range sums {
 		word := "not passed"
@@ -134,7 +135,7 @@ func (t *Terminal) End(run *Run) {
 			word = "passed"
 		case !run.Complete && p.Must == (Counts{}) && p.Should == (Counts{}):
 			continue
-		case !run.Complete || !run.canCertify(p.Name):
+		case !run.Complete || !canCertify(run.Half, p.Name):
 			word = "in part"
 		}
 		fmt.Fprintf(t.w, "%-8s %-10s  must: %s", p.Name, word, p.Must)
