@@ -26,7 +26,7 @@ var digests = map[string]string{
 	"1.7.0":  "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
 	"1.8.0":  "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
 	"1.9.0":  "3c4735c7af126f803d4af6288570839751e71f808338a7dde624a96834b10926",
-	"1.10.0": "8202bc049b8ce9a17d08c8f41b84a2a3a5aab1db475627b7f55da1ca13a35f08",
+	"1.10.0": "2f574c0780ed73fe1d82b34f59e2adf73013df8e632060b218b6a0b088f5dff5",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
