@@ -26,6 +26,11 @@ func (m *members) findDaemons() {
 	}
 }
 
+// hasDaemon reports whether the latest search has found a daemon, other than the guard of an inner stile.
+func (m *members) hasDaemon() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(m.known)), func(p process) bool { return m.daemons[p.session] && !p.zombie && !p.isGuard })
+}
+
 // sessionsOfJob returns the sessions among the known processes that belong to the job.
 func (m *members) sessionsOfJob() map[int]bool {
 	kept := map[int]bool{m.session: true}

@@ -105,7 +105,7 @@ func (r *run) endLeftovers() bool {
 		if now.Sub(left.killAt) > time.Second {
 			r.warnOnce(fmt.Sprintf("the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid))
 		}
-	case left.idle && r.wasStopped():
+	case left.idle && !r.readersMayStay():
 		r.o.Warn(leftBehind)
 		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
 		r.terminate()
@@ -124,8 +124,12 @@ func (r *run) endLeftovers() bool {
 	return false
 }
 
-// wasStopped reports whether the job was interrupted. A reader may then be the work itself, as in `find | xargs work`.
-func (r *run) wasStopped() bool { return r.askedToStop || slices.Contains(stopStatuses, r.out.Status) }
+// readersMayStay reports whether idle readers are left running. In a job that was interrupted or has failed, a reader
+// may be the work itself, as in `list | worker &`. But a daemon of a failed job would die with the reader of its output.
+func (r *run) readersMayStay() bool {
+	wasStopped := r.askedToStop || slices.Contains(stopStatuses, r.out.Status)
+	return !wasStopped && (r.out.Status == 0 || r.job.hasDaemon())
+}
 
 // isReader returns the test for a reader. A process whose input is closed may have read all of it, so
 // it gets to finish its work. But only the reader of a pipe may stay.
