@@ -94,7 +94,10 @@ func metricsOf(s *snapshot) []metric {
 	var logBytes, freeBytes *int64
 	var writes *histogram.Counts
 	if d := s.Disk; d != nil {
-		logBytes, freeBytes, writes = &d.Bytes, &d.Free, &d.Writes
+		logBytes, writes = &d.Bytes, &d.Writes
+		if d.Free >= 0 {
+			freeBytes = &d.Free
+		}
 	}
 	accounts := metricsOfAccounts(s.Accounts)
 	return []metric{
@@ -108,7 +111,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_start_time_seconds", gauge, "", "Start time of the process, in seconds since 1970.", float64(s.Started.UnixMilli()) / 1e3},
 		{"stile_cannot_persist", gauge, "", "1 while the node can't write to its state directory. Such a node can't become active. An active node keeps serving until it has to store a new epoch. In quorum mode, it also stops serving if writes to the Raft log hang.", s.Cluster.CannotPersist},
 		{"stile_wal_bytes", gauge, "", "Size of the Raft log (write-ahead log) on disk. Only in quorum mode.", logBytes},
-		{"stile_wal_free_bytes", gauge, "", "Free space on the volume of the Raft log. Only in quorum mode.", freeBytes},
+		{"stile_wal_free_bytes", gauge, "", "Free space on the volume of the Raft log, if its file system reports it. Only in quorum mode.", freeBytes},
 		{"stile_wal_write_seconds", histo, "", "Duration of a write to the Raft log, including fsync. Only in quorum mode.", writes},
 		{"stile_log_lines_dropped_total", counter, "", "Log lines dropped because the reader of standard error was too slow or gone.", s.LogLines},
 		{"stile_admin_refusals_total", counter, "reason", "Requests to the admin port refused because their secret was missing or wrong.", s.AdminRefused},

@@ -30,6 +30,8 @@ func keepVolume(args []string) error {
 		err = syscall.Mount(path, path, "", syscall.MS_BIND, "")
 	case "read-only":
 		err = syscall.Mount("volume", path, "tmpfs", syscall.MS_RDONLY, "")
+	case "ramfs":
+		err = syscall.Mount("volume", path, "ramfs", 0, "")
 	default:
 		err = syscall.Mount("volume", path, "tmpfs", 0, fmt.Sprint("size=", volumeSize))
 	}
@@ -169,6 +171,25 @@ func TestFreeSpaceIsThatOfTheVolumeOfTheLog(t *testing.T) {
 	n := startIn(t, dir, "--replication=quorum")
 	n.problem(fmt.Sprintf("volume of %d MiB", volumeSize>>20))
 	n.problem(filepath.Join(dir, "wal"))
+}
+
+// ramfs reports 0 blocks, of which 0 are free.
+func TestVolumeThatReportsNoSpaceIsNotFull(t *testing.T) {
+	t.Parallel()
+	n := startIn(t, withVolume(t, t.TempDir(), "ramfs"), "--replication=quorum")
+	n.waitFor("the free space for the log is unknown")
+	c := n.dial()
+	for i := range 10 {
+		c.acquire(fmt.Sprint("key", i), "60")
+	}
+	problems := strings.Join(n.state().Problems, "\n")
+	if strings.Contains(problems, "the disk is") {
+		t.Errorf("the problems are: %s", problems)
+	}
+	_, metrics := ask(t, n.admin, "GET", "/metrics", "", "")
+	if !strings.Contains(metrics, "\nstile_wal_bytes ") || strings.Contains(metrics, "\nstile_wal_free_bytes ") {
+		t.Errorf("want the size of the log, and no free space that would raise an alert:\n%s", metrics)
+	}
 }
 
 // A member whose log has lost its end discards that log by itself, and gets the locks again.

@@ -152,7 +152,7 @@ func (rt *Runtime) HandOff(ctx context.Context, to int) (active uint8, err error
 
 // LogStatus is the state of the disk in quorum mode.
 type LogStatus struct {
-	Bytes, Free int64
+	Bytes, Free int64            // Free is -1 if it is unknown
 	Writes      histogram.Counts // how long each took, with its sync
 }
 
@@ -164,6 +164,9 @@ func (rt *Runtime) LogStatus() *LogStatus {
 	}
 	space := w.Space()
 	s := &LogStatus{Bytes: space.Log, Free: space.Free}
+	if !space.Reported() {
+		s.Free = -1
+	}
 	w.AddWritesTo(&s.Writes)
 	return s
 }

@@ -53,8 +53,12 @@ func (d diskEvents) Failed(reason string) { d.loop.fail(reason) }
 // Measured tells the member how much disk space the log has.
 func (d diskEvents) Measured(space raftlog.Space) {
 	l := d.loop
-	size := int(min(space.Log, math.MaxInt/2))
-	free := int(min(space.Free, math.MaxInt/2))
+	const unlimited = math.MaxInt / 2
+	size := int(min(space.Log, unlimited))
+	free := int(min(space.Free, unlimited))
+	if !space.Reported() {
+		free = unlimited // without any measurement, the active node would take this volume for one like its own
+	}
 	l.post(func(now time.Duration) { l.quorum.SetSpace(now, size, free) })
 }
 

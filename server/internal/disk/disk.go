@@ -46,6 +46,7 @@ func Public(info fs.FileInfo) bool {
 }
 
 // Space returns how many bytes this process may still write to the volume of a directory, and its size.
+// Both are 0 if the file system does not report its free space.
 func Space(dir string) (free, size int64, err error) { return space(dir) }
 
 // BecomeOwnerOf makes a process of root go on as the owner of a file, so that this user can read

@@ -3,13 +3,18 @@
 package disk
 
 import (
+	"errors"
 	"os"
 	"syscall"
 )
 
 func space(dir string) (free, size int64, err error) {
 	var s syscall.Statfs_t
-	if err := syscall.Statfs(dir, &s); err != nil {
+	err = syscall.Statfs(dir, &s)
+	for errors.Is(err, syscall.EINTR) {
+		err = syscall.Statfs(dir, &s)
+	}
+	if err != nil {
 		return 0, 0, err
 	}
 	free, size = spaceOf(&s)
@@ -17,7 +22,7 @@ func space(dir string) (free, size int64, err error) {
 }
 
 func spaceOf(s *syscall.Statfs_t) (free, size int64) {
-	return int64(s.Bavail) * blockSize(s), int64(s.Blocks) * blockSize(s)
+	return blockCounts{unit: blockSize(s), total: s.Blocks, free: s.Bfree, available: uint64(s.Bavail)}.space()
 }
 
 func giveUp(to os.FileInfo) error {

@@ -7,13 +7,17 @@ import (
 )
 
 func space(dir string) (free, size int64, err error) {
-	name, err := windows.UTF16PtrFromString(dir)
+	name, err := windows.UTF16PtrFromString(dir + `\`) // the name of a network share must end so
 	if err != nil {
 		return 0, 0, err
 	}
-	var available, total uint64
-	err = windows.GetDiskFreeSpaceEx(name, &available, &total, nil)
-	return int64(available), int64(total), err
+	counts := blockCounts{unit: 1}
+	err = windows.GetDiskFreeSpaceEx(name, &counts.available, &counts.total, &counts.free)
+	if err != nil {
+		return 0, 0, err
+	}
+	free, size = counts.space()
+	return free, size, nil
 }
 
 // giveUp has nothing to do: new files get the permissions of their directory.

@@ -1,10 +1,12 @@
 package raftlog
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
 	"sync/atomic"
-
-	"github.com/stile-lock/stile/server/internal/disk"
 )
 
 const (
@@ -17,8 +19,13 @@ const (
 	lowSpace = 32 << 20
 )
 
+var errNotReported = errors.New("the file system does not report it")
+
 // Space has the sizes in bytes of the log, of the free space, and of their volume.
 type Space struct{ Log, Free, Volume int64 }
+
+// Reported is false if the file system does not tell its free space. Only Log is known then.
+func (s Space) Reported() bool { return s.Volume > 0 }
 
 // Filler names what has taken most of the volume.
 func (s Space) Filler() string {
@@ -42,8 +49,11 @@ func (s Space) problems(stateDir string, full bool, fill float64) []string {
 	return nil
 }
 
-// spaceWatch has the last measurement. Any goroutine may read it.
-type spaceWatch struct{ last atomic.Pointer[Space] }
+// spaceWatch has the last measurement. Any goroutine may get it.
+type spaceWatch struct {
+	last     atomic.Pointer[Space]
+	ofVolume func(dir string) (free, size int64, err error) // disk.Space, except in tests
+}
 
 func (s *spaceWatch) get() Space {
 	last := s.last.Load()
@@ -63,11 +73,21 @@ func (s *spaceWatch) isOutdated(logSize int64) bool {
 func (w *Writer) Space() Space { return w.space.get() }
 
 func (w *Writer) measure() {
-	free, volume, err := disk.Space(w.files.dir)
-	if err != nil {
+	free, volume, err := w.space.ofVolume(w.files.dir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return // the directory was removed, which check notices
 	}
 	space := Space{Log: w.wal.Size(), Free: free, Volume: volume}
-	w.space.last.Store(&space)
+	before := w.space.last.Swap(&space)
+	if !space.Reported() && (before == nil || before.Reported()) {
+		w.warnOfUnknownSpace(err)
+	}
 	w.observer.Measured(space)
+}
+
+// warnOfUnknownSpace takes the error of the measurement, if there was one.
+func (w *Writer) warnOfUnknownSpace(err error) {
+	w.logger.Warn("the free space for the log is unknown", slog.String("dir", w.files.dir),
+		slog.Any("error", cmp.Or(err, errNotReported)),
+		slog.String("hint", "this node never counts as short of space, and exits if its volume fills up: watch that volume, or set --max-held"))
 }

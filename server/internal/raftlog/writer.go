@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
@@ -55,6 +56,7 @@ func (l *Log) NewWriter(observer Observer, logger *slog.Logger) *Writer {
 		writes: make(chan func() error, 1), reads: make(chan func() error, 1), versionChanged: make(chan struct{}, 1),
 	}
 	w.dir.Store(new(l.files.dir))
+	w.space.ofVolume = disk.Space
 	return w
 }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -113,6 +114,27 @@ func TestWritesAndReadsAreReported(t *testing.T) {
 			r.t.Errorf("%d writes are counted, and a full disk has the problems %q", writes.Count(), r.Problems(true, 0))
 		}
 	})
+}
+
+// A volume that does not tell its free space is not full. The log still has a size, and an operator is told once.
+func TestUnknownFreeSpace(t *testing.T) {
+	for _, err := range []error{nil, syscall.ENOSYS} {
+		withWriter(t, func(r *running) {
+			r.writes <- func() error {
+				r.space.ofVolume = func(string) (int64, int64, error) { return 0, 0, err }
+				return nil
+			}
+			time.Sleep(2 * checkEvery)
+			r.want("two checks", "written measured measured")
+			problems := r.Problems(false, 0)
+			if s := r.Space(); s.Reported() || s.Log == 0 || len(problems) > 0 {
+				r.t.Errorf("error %v: the space is %+v, and the problems are %q", err, s, problems)
+			}
+			if strings.Count(r.logged.String(), "the free space for the log is unknown") != 1 {
+				r.t.Errorf("error %v: the writer has logged %q", err, &r.logged)
+			}
+		})
+	}
 }
 
 func TestTheLogMigratesWhenTheClusterVersionAllows(t *testing.T) {
