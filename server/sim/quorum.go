@@ -7,6 +7,7 @@ import (
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/raftlog"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -20,7 +21,8 @@ type voter struct {
 	interrupt func()          // what a crash does to the write under way; nil: there is none
 	filesLost bool            // and not written again yet
 	compacted uint64          // the index of the last Compact
-	woken     bool            // a call of Tick is due now
+	removed   raftlog.RemovedFiles
+	woken     bool // a call of Tick is due now
 }
 
 // openLog reads the log of a node.
@@ -130,7 +132,9 @@ func (p *process) writeLog(fails float64, write func() error) {
 			return
 		}
 		p.interrupt, p.synced = nil, members
+		before := p.wal.Size()
 		p.n.must(write())
+		p.freeLater(int(before - p.wal.Size()))
 		if p.quorum.Version() >= versions.LogOnDisk && !p.wal.WritesAhead() && !p.filesLost && !p.wal.Lost() {
 			p.n.must(p.wal.WriteAhead(writeAhead))
 		}

@@ -28,6 +28,9 @@ type volume struct {
 	size     int // 0: it has no limit, and nobody measures it
 	measured int // the size of the log at the last measurement
 
+	freesAfter Time // a removed file takes its space for so long
+	unfreed    int  // the bytes of such files
+
 	crowds       int // so many other programs take all free space. They give the log what it needs.
 	crowdedSince Time
 	tightUntil   Time // other nodes may take it for short of space until then
@@ -38,7 +41,7 @@ func (s *Sim) drawVolume() volume {
 	if !s.plan.quorum || s.plan.scripted {
 		return volume{}
 	}
-	return volume{size: pick(s, smallestVolume, smallestVolume*3/2, largestVolume, largestVolume)}
+	return volume{size: pick(s, smallestVolume, smallestVolume*3/2, largestVolume, largestVolume), freesAfter: 100 * time.Millisecond}
 }
 
 func (p *process) measureRegularly() {
@@ -49,13 +52,24 @@ func (p *process) measureRegularly() {
 func (p *process) measure() {
 	v := &p.n.disk.volume
 	v.measured = int(p.wal.Size())
+	free := max(0, v.size-v.measured-v.unfreed)
+	removed := p.removed.Measure(p.clock(), int64(v.measured), int64(free))
 	if v.crowds > 0 {
 		p.quorum.SetSpace(p.clock(), 1<<20, 1<<10)
 	} else {
-		p.quorum.SetSpace(p.clock(), v.measured, max(0, v.size-v.measured))
+		p.quorum.SetSpace(p.clock(), v.measured+int(removed), free)
 	}
 	p.s.logf("n%d: its log has %d of %d bytes, and its table %.2f of what fits", p.n.id, v.measured, v.size, p.quorum.Fill())
 	p.s.noteTightVolumes(p)
+}
+
+// freeLater takes by how many bytes a write has shrunk the log. Their space comes back late, also if the process ends.
+func (p *process) freeLater(bytes int) {
+	v := &p.n.disk.volume
+	if bytes > 0 && v.freesAfter > 0 {
+		v.unfreed += bytes
+		p.s.after(v.freesAfter, func() { v.unfreed -= bytes })
+	}
 }
 
 func (p *process) measureIfOutdated() {
@@ -132,7 +146,7 @@ func (s *Sim) noteTightVolumes(p *process) {
 	}
 	for _, n := range s.nodes {
 		v := &n.disk.volume
-		if v.size > 0 && (8*table > v.size || v.measured > v.size*2/3) {
+		if v.size > 0 && (8*table > v.size || v.measured+v.unfreed > v.size*2/3) {
 			v.tightUntil = max(v.tightUntil, s.now+noticeWithin)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func onVolumes(t *testing.T, sizes ...int) *world {
 	w := newWorld(t, 1, len(sizes), majority, func(p *plan) { p.snapshotAfter, p.tail = 32<<20, 1<<20 })
 	for id, size := range sizes {
-		w.nodes[id].disk.volume.size = size
+		w.nodes[id].disk.volume = volume{size: size, freesAfter: 100 * time.Millisecond}
 	}
 	w.startAll()
 	w.calm()
@@ -168,6 +168,43 @@ func TestRoleStaysWhenAllVolumesAreShort(t *testing.T) {
 	w.run(5 * time.Second)
 	if n := w.counts["this node is active"]; n != 1 {
 		t.Errorf("a node became active %d times", n)
+	}
+}
+
+// The locks take nine tenths of what fits, so a node is short of space if its room lacks the removed files.
+func TestSnapshotsLeaveTheRoleAlone(t *testing.T) {
+	const room = 384 << 10
+	w := onVolumes(t, room, room, room)
+	n := w.nodes[0]
+	held := w.hold(room/8/280*9/10, 250)
+	for i := 0; w.counts["compactions"] < 5*len(w.nodes); i++ {
+		w.confirmAll(protocol.OpKeep, held[i%len(held):][:1])
+		if w.serving() != n || n.proc.quorum.MajorityLacksSpace() {
+			t.Fatalf("after %d compactions, the role has moved or new locks are refused", w.counts["compactions"])
+		}
+	}
+	if fill := n.proc.quorum.Fill(); fill < 0.85 {
+		t.Errorf("the locks take only %.2f of what fits", fill)
+	}
+}
+
+// The locks would fit if their rows had the usual length. A leak must end when the snapshot shows that they don't, and
+// not only at the snapshot's end, which may be many seconds later.
+func TestSnapshotUnderWayShowsLongRows(t *testing.T) {
+	const locks = 1500
+	w := startCluster(t, 1, 1, majority, noSnapshots)
+	n := w.nodes[0]
+	w.hold(locks, 250)
+	refuses := func() bool {
+		n.setSpace(0, 8*locks*200)
+		return n.proc.quorum.MajorityLacksSpace()
+	}
+	if refuses() || !n.status().Compacting {
+		t.Fatal("new locks are refused before a snapshot has shown any row, or no snapshot has begun")
+	}
+	w.until("new locks are refused", refuses)
+	if !n.status().Compacting {
+		t.Error("new locks are refused only at the end of the snapshot")
 	}
 }
 

@@ -54,12 +54,12 @@ func (d diskEvents) Failed(reason string) { d.loop.fail(reason) }
 func (d diskEvents) Measured(space raftlog.Space) {
 	l := d.loop
 	const unlimited = math.MaxInt / 2
-	size := int(min(space.Log, unlimited))
+	taken := int(min(space.Taken, unlimited))
 	free := int(min(space.Free, unlimited))
 	if !space.Reported() {
 		free = unlimited // without any measurement, the active node would take this volume for one like its own
 	}
-	l.post(func(now time.Duration) { l.quorum.SetSpace(now, size, free) })
+	l.post(func(now time.Duration) { l.quorum.SetSpace(now, taken, free) })
 }
 
 // passOnSpace has new locks refused while no majority has disk space for them.

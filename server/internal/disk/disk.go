@@ -49,6 +49,9 @@ func Public(info fs.FileInfo) bool {
 // Both are 0 if the file system does not report its free space.
 func Space(dir string) (free, size int64, err error) { return space(dir) }
 
+// Preallocated returns how many bytes a file takes beyond its size. XFS reserves up to as much again for a file that grows.
+func Preallocated(info fs.FileInfo) int64 { return max(0, allocated(info)-info.Size()) }
+
 // BecomeOwnerOf makes a process of root go on as the owner of a file, so that this user can read
 // what it writes. For other users it does nothing.
 func BecomeOwnerOf(path string) error {

@@ -25,6 +25,9 @@ func spaceOf(s *syscall.Statfs_t) (free, size int64) {
 	return blockCounts{unit: blockSize(s), total: s.Blocks, free: s.Bfree, available: uint64(s.Bavail)}.space()
 }
 
+// allocated counts in the unit of stat(2), which is the same on every file system.
+func allocated(info os.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Blocks * 512 }
+
 func giveUp(to os.FileInfo) error {
 	owner := to.Sys().(*syscall.Stat_t)
 	if os.Geteuid() != 0 || owner.Uid == 0 {

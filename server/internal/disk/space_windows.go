@@ -20,5 +20,7 @@ func space(dir string) (free, size int64, err error) {
 	return free, size, nil
 }
 
+func allocated(info os.FileInfo) int64 { return info.Size() }
+
 // giveUp has nothing to do: new files get the permissions of their directory.
 func giveUp(os.FileInfo) error { return nil }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -22,15 +23,21 @@ const (
 var errNotReported = errors.New("the file system does not report it")
 
 // Space has the sizes in bytes of the log, of the free space, and of their volume.
-type Space struct{ Log, Free, Volume int64 }
+type Space struct {
+	Log, Free, Volume int64
+
+	// Taken is how much of the volume the log takes. It is Log, plus what the file system has preallocated for the
+	// files, plus the removed files that are not free yet.
+	Taken int64
+}
 
 // Reported is false if the file system does not tell its free space. Only Log is known then.
 func (s Space) Reported() bool { return s.Volume > 0 }
 
 // Filler names what has taken most of the volume.
 func (s Space) Filler() string {
-	others := s.Volume - s.Log - s.Free
-	if others > s.Log+s.Free {
+	others := s.Volume - s.Taken - s.Free
+	if others > s.Taken+s.Free {
 		return "other files"
 	}
 	return "the locks and their log"
@@ -53,6 +60,8 @@ func (s Space) problems(stateDir string, full bool, fill float64) []string {
 type spaceWatch struct {
 	last     atomic.Pointer[Space]
 	ofVolume func(dir string) (free, size int64, err error) // disk.Space, except in tests
+	began    time.Time
+	removed  RemovedFiles
 }
 
 func (s *spaceWatch) get() Space {
@@ -78,6 +87,8 @@ func (w *Writer) measure() {
 		return // the directory was removed, which check notices
 	}
 	space := Space{Log: w.wal.Size(), Free: free, Volume: volume}
+	inFiles := space.Log + w.files.preallocated()
+	space.Taken = inFiles + w.space.removed.Measure(time.Since(w.space.began), inFiles, free)
 	before := w.space.last.Swap(&space)
 	if !space.Reported() && (before == nil || before.Reported()) {
 		w.warnOfUnknownSpace(err)

@@ -204,3 +204,14 @@ func (f *files) Size(name string) (int64, error) {
 	}
 	return info.Size(), nil
 }
+
+// preallocated returns how many bytes the segments take beyond their sizes.
+func (f *files) preallocated() (bytes int64) {
+	for _, path := range f.paths {
+		info, err := os.Stat(path)
+		if err == nil { // wal.Log.Check reports a lost file
+			bytes += disk.Preallocated(info)
+		}
+	}
+	return bytes
+}

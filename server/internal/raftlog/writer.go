@@ -56,7 +56,7 @@ func (l *Log) NewWriter(observer Observer, logger *slog.Logger) *Writer {
 		writes: make(chan func() error, 1), reads: make(chan func() error, 1), versionChanged: make(chan struct{}, 1),
 	}
 	w.dir.Store(new(l.files.dir))
-	w.space.ofVolume = disk.Space
+	w.space.ofVolume, w.space.began = disk.Space, time.Now()
 	return w
 }
 

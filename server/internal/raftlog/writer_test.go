@@ -116,16 +116,42 @@ func TestWritesAndReadsAreReported(t *testing.T) {
 	})
 }
 
+// reportVolume has each measurement yield these results, and waits for the first one.
+func (r *running) reportVolume(free, size int64, err error) {
+	r.writes <- func() error {
+		r.space.ofVolume = func(string) (int64, int64, error) { return free, size, err }
+		return nil
+	}
+	time.Sleep(checkEvery)
+	r.want("a check", "written measured")
+}
+
+func TestRemovedFileIsTakenUntilItIsFree(t *testing.T) {
+	withWriter(t, func(r *running) {
+		const free, size = 1 << 30, 2 << 30
+		r.Append(5, bytes.Repeat(r.batch, measureEvery/len(r.batch)+1))
+		r.want("a large write", "written measured")
+		r.reportVolume(free, size, nil)
+		before := r.Space()
+		r.Compact(5, r.batch)
+		r.want("the log has shrunk", "written measured")
+		if s := r.Space(); s.Log >= measureEvery || s.Taken < before.Taken || s.Free != free {
+			r.t.Errorf("the space was %+v, and is %+v", before, s)
+		}
+		r.reportVolume(free+before.Taken, size, nil)
+		if s := r.Space(); s.Taken != s.Log+r.files.preallocated() {
+			r.t.Errorf("the file is free, and the space is %+v", s)
+		}
+	})
+}
+
 // A volume that does not tell its free space is not full. The log still has a size, and an operator is told once.
 func TestUnknownFreeSpace(t *testing.T) {
 	for _, err := range []error{nil, syscall.ENOSYS} {
 		withWriter(t, func(r *running) {
-			r.writes <- func() error {
-				r.space.ofVolume = func(string) (int64, int64, error) { return 0, 0, err }
-				return nil
-			}
-			time.Sleep(2 * checkEvery)
-			r.want("two checks", "written measured measured")
+			r.reportVolume(0, 0, err)
+			time.Sleep(checkEvery)
+			r.want("another check", "measured")
 			problems := r.Problems(false, 0)
 			if s := r.Space(); s.Reported() || s.Log == 0 || len(problems) > 0 {
 				r.t.Errorf("error %v: the space is %+v, and the problems are %q", err, s, problems)

@@ -24,8 +24,9 @@ func (d Dir) Remove(name string) error {
 	return nil
 }
 
-// A removed file shrinks by 50 MiB a second. Freeing 100 MiB at once can delay every sync on the
-// disk by 70 ms.
+// A removed file shrinks by 50 MiB a second. On ext4 with the option discard, freeing a file at once
+// delayed the syncs by 190 ms for 256 MiB and by 820 ms for 1 GiB, and hardly less from another goroutine.
+// A majority does not hide that delay, because all nodes remove their files at the same time.
 const (
 	shrinkBy    = 256 << 10
 	shrinkEvery = 5 * time.Millisecond
