@@ -11,6 +11,9 @@ import "github.com/stile-lock/stile/server/internal/versions"
 // minPeriod keeps a full disk from causing one snapshot after the other.
 const minPeriod = 64 << 10
 
+// periodsPerRoom is how often the smallest room should hold a period. A longer log makes a snapshot due, and urgent.
+const periodsPerRoom = 6
+
 // exceedsPeriod reports whether the log is longer than a period, and a snapshot would help.
 func (m *Member) exceedsPeriod() bool { return m.table.bytes > m.period() && m.snapshotFits() }
 
@@ -29,7 +32,7 @@ func (m *Member) period() int {
 	if room := m.smallestRoom(); room > 0 {
 		// A burst of acquires can take the table beyond its part of the room. Its changes then get no more than that part.
 		changes := min(next, room/tablesPerRoom) + minPeriod
-		period = min(period, max(room/6, next+changes))
+		period = min(period, max(room/periodsPerRoom, next+changes))
 	}
 	return period
 }
@@ -50,7 +53,7 @@ func (m *Member) smallestRoom() int {
 // snapshotIsUrgent reports whether the changes could fill a volume while a snapshot keeps its usual pace.
 func (m *Member) snapshotIsUrgent() bool {
 	room := m.smallestRoom()
-	return room > 0 && m.table.bytes > room/6
+	return room > 0 && m.table.bytes > room/periodsPerRoom
 }
 
 // nextSize is the length of the last snapshot, less the share by which the table has shrunk since.

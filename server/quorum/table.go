@@ -72,7 +72,7 @@ type table struct {
 	estimate int                  // what tableBytes said when that snapshot ended
 	asked    uint64               // a member needs one that begins after this entry: see askForSnapshot
 	lastRows rowCount             // of the last complete snapshot
-	nextRows rowCount             // of the one under way
+	openRows rowCount             // of the one under way
 	recent   recentChanges        // while the table is not complete
 
 	// Of the active node.
@@ -190,14 +190,14 @@ func (m *Member) apply(e *pb.Entry) error {
 	switch kind {
 	case entryBegin:
 		t.begun, t.before, t.size = t.at, t.bytes, 0
-		t.nextRows = rowCount{}
+		t.openRows = rowCount{}
 		if !t.complete {
 			// The snapshot before this one was given up. This one has all that the table needs.
 			t.clear()
 		}
 	case entryRows:
 		t.size += size
-		t.nextRows.add(e.GetData()[entryHeader:])
+		t.openRows.add(e.GetData()[entryHeader:])
 	}
 	t.bytes += size
 	if kind == entryVersion {
@@ -217,7 +217,7 @@ func (m *Member) apply(e *pb.Entry) error {
 			m.log(slog.LevelDebug, "lock table restored from a snapshot", slog.Uint64("index", t.at), slog.Uint64("term", t.term))
 		}
 		t.complete, t.snap = true, nil
-		t.lastRows = t.nextRows
+		t.lastRows = t.openRows
 		t.recent = recentChanges{}
 		t.estimate = m.tableBytes()
 		m.space.table = t.estimate

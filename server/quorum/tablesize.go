@@ -52,10 +52,10 @@ func (m *Member) tableBytes() int {
 		finished += s.Finished()
 	})
 	bytes := t.lastRows.bytesOf(rows)
-	if t.nextRows.bytes > t.lastRows.bytes {
+	if t.openRows.bytes > t.lastRows.bytes {
 		// The snapshot under way has outgrown the last one, and a leak must not go on until its end. Before that
 		// it would mislead, because its first rows are the oldest.
-		bytes = max(bytes, rows*t.nextRows.average())
+		bytes = max(bytes, rows*t.openRows.average())
 	}
 	return bytes + finished*finishedRow
 }
