@@ -59,11 +59,13 @@ func (h *handoffs) abort(retryAt Time) {
 	h.notBefore = retryAt
 }
 
-// end is called when the node steps down. It reports whether the node has handed its role off.
-func (h *handoffs) end() (handedOff bool) {
-	handedOff = h.sent()
+// end is called when the node steps down. It returns the handoff by which the node has passed its role on, or nil.
+func (h *handoffs) end() (done *handoff) {
+	if h.sent() {
+		done = h.current
+	}
 	h.current = nil
-	return handedOff
+	return done
 }
 
 // request takes an operator's request at the active node.
@@ -148,12 +150,13 @@ func (m *Member) advanceHandoff() {
 		return
 	}
 	timedOut := m.now-h.began >= handoffTimeout
-	lostSuccessor := !h.sent && !m.eligible(h.to)
 	switch {
-	case timedOut || lostSuccessor:
-		m.engine.TransferLeader(m.id) // this ends the attempt
-		m.handoffs.abort(m.now + m.cfg.FailureTimeout)
-		m.log(slog.LevelWarn, "handoff aborted", slog.Int("peer", int(h.to.id)))
+	case timedOut && h.sent:
+		m.abortHandoff(h, "the successor was not elected in time")
+	case timedOut:
+		m.abortHandoff(h, "the last changes were not committed in time")
+	case !h.sent && !m.eligible(h.to):
+		m.abortHandoff(h, "the successor can't become active now")
 	case !h.sent && m.table.settled():
 		// With an uncommitted change, this node would have to reset its clients when it steps down.
 		h.sent = true
@@ -162,6 +165,12 @@ func (m *Member) advanceHandoff() {
 		}
 		m.engine.TransferLeader(h.to.said.ID)
 	}
+}
+
+func (m *Member) abortHandoff(h *handoff, why string) {
+	m.engine.TransferLeader(m.id) // this ends the attempt
+	m.handoffs.abort(m.now + m.cfg.FailureTimeout)
+	m.log(slog.LevelWarn, "handoff aborted", slog.Int("peer", int(h.to.id)), slog.String("reason", why+"; the handoff began because "+h.why))
 }
 
 // beginHandoff begins a handoff if one is due.

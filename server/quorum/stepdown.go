@@ -27,12 +27,12 @@ func (r *roleChanges) promoted(why string) {
 	r.whyActive = why
 }
 
-// demoted counts the end of the active role, and returns its reason.
-func (r *roleChanges) demoted(handedOff, anotherLeads bool) (why string) {
+// demoted counts the end of the active role, and returns its reason. by is nil unless a handoff has ended the role.
+func (r *roleChanges) demoted(by *handoff, anotherLeads bool) (why string) {
 	r.whyActive = ""
-	if handedOff {
+	if by != nil {
 		r.handoffs++
-		return "it handed off the role"
+		return "it handed off the role, because " + by.why
 	}
 	r.stepDowns++
 	if anotherLeads {
@@ -69,11 +69,15 @@ func (m *Member) resign(why string) {
 
 // stepDown ends the role of the active node.
 func (m *Member) stepDown() {
-	handedOff := m.handoffs.end()
+	by := m.handoffs.end()
 	if !m.table.serves() {
 		return
 	}
-	why := m.roles.demoted(handedOff, m.engine.leader != 0)
+	why := m.roles.demoted(by, m.engine.leader != 0)
 	clientsReset := m.demote()
-	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", clientsReset))
+	attrs := []slog.Attr{slog.String("reason", why), slog.Bool("clients_reset", clientsReset)}
+	if by != nil {
+		attrs = append(attrs, slog.Int("successor", int(by.to.id)))
+	}
+	m.log(slog.LevelInfo, "this node is no longer active", attrs...)
 }

@@ -78,6 +78,10 @@ func TestFailbacksBecomeRare(t *testing.T) {
 		}
 	}
 	tries := w.counts["handoff aborted"]
+	const line = "handoff aborted: the successor was not elected in time; the handoff began because a node of higher priority is back"
+	if w.counts[line] == 0 {
+		t.Errorf("the log does not say why the handoffs were aborted: %v", w.counts)
+	}
 	if tries < 5 || tries > 9 || !strings.Contains(active.problems(), "node 0 has failed to take the active role") {
 		t.Errorf("%d attempts in three minutes; problems: %q", tries, active.problems())
 	}

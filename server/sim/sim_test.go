@@ -60,7 +60,10 @@ func TestSimulation(t *testing.T) {
 
 func TestSimulationOfQuorum(t *testing.T) {
 	simulate(t, Options{Mode: "quorum"}, max(100, *runs/4), 500,
-		"this node is no longer active: it handed off the role",
+		"this node is no longer active: it handed off the role, because this node stops",
+		"this node is no longer active: it handed off the role, because its disk is too full",
+		"this node is no longer active: it handed off the role, because an operator asked for it",
+		"this node is no longer active: it handed off the role, because a node of higher priority is back",
 		"this node is no longer active: it reaches no majority",
 		"this node is no longer active: it can't write its state directory",
 		"this node is no longer active: its changes reach no majority, although heartbeats do",

@@ -225,6 +225,9 @@ func TestActiveNodeWithAFullDiskRefusesNothing(t *testing.T) {
 	if w.serving() != w.nodes[1] {
 		t.Error("the role has not moved")
 	}
+	if w.counts["this node is no longer active: it handed off the role, because its disk is too full"] != 1 {
+		t.Errorf("the log does not say why the role has moved: %v", w.counts)
+	}
 }
 
 // Standbys that were never measured tell no volume, like those of an older release. Theirs may be as full as this one.
