@@ -25,6 +25,13 @@ const (
 	absentVolumeCounts mutant = "absent-volume-counts"
 	// A snapshot keeps its usual pace while changes fill the volumes.
 	snapshotNeverUrgent mutant = "snapshot-never-urgent"
+	// Removed files count neither as log nor as free space.
+	removedFilesIgnored mutant = "removed-files-ignored"
+	// New rows count as long as those of the last snapshot, or a snapshot shows long rows only at its end.
+	newRowsCountAsLong mutant = "new-rows-count-as-long"
+	openRowsIgnored    mutant = "open-rows-ignored"
+	// A node that is short of space hands its role to one that says the same of itself.
+	shortSuccessor mutant = "short-successor"
 	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
 	returningOverQuota mutant = "returning-waiter-over-quota"
 	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
@@ -100,6 +107,10 @@ var scriptedFor = map[mutant]string{
 	ownVolumeRefuses:    "TestActiveNodeWithAFullDiskRefusesNothing",
 	snapshotNeverUrgent: "TestBurstsOfRenewals",
 	absentVolumeCounts:  "TestVolumeThatStoresNothingDoesNotCount",
+	removedFilesIgnored: "TestSnapshotsLeaveTheRoleAlone",
+	newRowsCountAsLong:  "TestShortRowsAfterLongOnes",
+	openRowsIgnored:     "TestSnapshotUnderWayShowsLongRows",
+	shortSuccessor:      "TestRoleStaysWhenAllVolumesAreShort",
 
 	continuesLostRows:  "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:     "TestSnapshotWithRowsInLostFiles",
@@ -259,6 +270,26 @@ var patches = map[mutant]patch{
 		{"quorum/diskspace.go",
 			`m.stores(p) && passes(`,
 			`(m.stores(p) || mutated) && passes(`},
+	}},
+	removedFilesIgnored: {"quorum", []edit{
+		{"internal/raftlog/removedfiles.go",
+			`case log < r.log:`,
+			`case log < r.log && !mutated:`},
+	}},
+	newRowsCountAsLong: {"quorum", []edit{
+		{"quorum/tablesize.go",
+			`shown := min(rows, c.rows)`,
+			`shown := min(rows, c.rows); if mutated { shown = rows }`},
+	}},
+	openRowsIgnored: {"quorum", []edit{
+		{"quorum/tablesize.go",
+			`if t.openRows.bytes > t.lastRows.bytes {`,
+			`if t.openRows.bytes > t.lastRows.bytes && !mutated {`},
+	}},
+	shortSuccessor: {"quorum", []edit{
+		{"quorum/failback.go",
+			`case m.saysShort(p):`,
+			`case m.saysShort(p) && !mutated:`},
 	}},
 	returningOverQuota: {"", []edit{
 		{"internal/admit/request.go",
