@@ -84,19 +84,25 @@ func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
 	}
 }
 
-// Two nodes have a lock, and one of them loses it. With the third one it must not be a majority.
-func TestMemberLosesItsEnd(t *testing.T) {
-	t.Parallel()
-	c := startQuorum(t)
+// loseEnd has nodes 0 and 1 store a lock, and cuts that lock off the log of node 1. Only node 0 runs afterwards.
+func (c *quorumCluster) loseEnd(key string) {
+	c.t.Helper()
 	for _, p := range c.nodes {
 		p.waitFor("moved the Raft log")
 	}
 	c.end(2, syscall.SIGKILL)
-	before := size(t, firstFile(c.dirs[1]))
-	c.isFree("held")
-	c.end(0, syscall.SIGKILL)
+	before := size(c.t, firstFile(c.dirs[1]))
+	c.isFree(key)
 	c.end(1, syscall.SIGKILL)
-	must(t, os.Truncate(firstFile(c.dirs[1]), before))
+	must(c.t, os.Truncate(firstFile(c.dirs[1]), before))
+}
+
+// Two nodes have a lock, and one of them loses it. With the third one it must not be a majority.
+func TestMemberLosesItsEnd(t *testing.T) {
+	t.Parallel()
+	c := startQuorum(t)
+	c.loseEnd("held")
+	c.end(0, syscall.SIGKILL)
 	c.start(1)
 	c.start(2)
 	c.nodes[1].waitFor("the log has lost its end")

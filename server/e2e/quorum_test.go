@@ -48,9 +48,10 @@ func TestQuorumKeepsLocks(t *testing.T) {
 	b.acquire("kept", "60")
 }
 
-// quorumCluster is three nodes with --replication quorum.
+// quorumCluster is three nodes, which have --replication quorum unless newCluster is given another mode.
 type quorumCluster struct {
 	t     *testing.T
+	mode  string
 	addrs []string
 	dirs  []string
 	peers string
@@ -74,22 +75,34 @@ func fixedAddr(t *testing.T) string {
 	return ""
 }
 
-func startQuorum(t *testing.T) *quorumCluster {
+// newCluster returns a cluster whose nodes don't run yet.
+func newCluster(t *testing.T, mode string) *quorumCluster {
 	t.Helper()
-	c := &quorumCluster{t: t, nodes: make([]*process, 3)}
+	c := &quorumCluster{t: t, mode: mode, nodes: make([]*process, 3)}
 	for range c.nodes {
 		c.addrs, c.dirs = append(c.addrs, fixedAddr(t)), append(c.dirs, t.TempDir())
 	}
 	c.peers = strings.Join(c.addrs, ",")
+	return c
+}
+
+func startQuorum(t *testing.T) *quorumCluster {
+	t.Helper()
+	c := newCluster(t, "quorum")
+	c.startAll()
+	return c
+}
+
+func (c *quorumCluster) startAll() {
+	c.t.Helper()
 	for i := range c.nodes {
 		c.start(i)
 	}
-	return c
 }
 
 func (c *quorumCluster) start(i int) {
 	c.t.Helper()
-	c.nodes[i] = launch(c.t, stiledCmd(stiled, c.dirs[i], "--replication=quorum", "--listen="+c.addrs[i], "--peers="+c.peers))
+	c.nodes[i] = launch(c.t, stiledCmd(stiled, c.dirs[i], "--replication="+c.mode, "--listen="+c.addrs[i], "--peers="+c.peers))
 }
 
 func (c *quorumCluster) end(i int, s os.Signal) {

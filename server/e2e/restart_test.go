@@ -82,6 +82,14 @@ func TestRestartWithoutItsState(t *testing.T) {
 	t.Logf("8 starts in %d seconds", len(epochs))
 }
 
+// writeEpoch gives a state directory the epoch that stands for a time.
+func writeEpoch(t *testing.T, dir string, at time.Time) {
+	t.Helper()
+	body := fmt.Sprintf("stile-epoch-1 %d 0 0 0", at.Unix()-fencing.Origin.Unix())
+	content := fmt.Sprintf("%s %08x\n", body, crc32.ChecksumIEEE([]byte(body)))
+	must(t, os.WriteFile(filepath.Join(dir, "epoch"), []byte(content), 0o600))
+}
+
 // A state directory that is restored from a copy gives no token again, however old
 // the epoch in it is, and however soon that happens.
 func TestRestoredStateDirectory(t *testing.T) {
@@ -98,8 +106,7 @@ func TestRestoredStateDirectory(t *testing.T) {
 				}
 			}
 			if months != 0 {
-				body := fmt.Sprintf("stile-epoch-1 %d 0 0 0", time.Now().AddDate(0, months, 0).Unix()-fencing.Origin.Unix())
-				write(fmt.Sprintf("%s %08x\n", body, crc32.ChecksumIEEE([]byte(body))))
+				writeEpoch(t, dir, time.Now().AddDate(0, months, 0))
 			}
 			last := uint64(0)
 			grants := func() {

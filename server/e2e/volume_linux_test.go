@@ -195,23 +195,12 @@ func TestVolumeThatReportsNoSpaceIsNotFull(t *testing.T) {
 // A member whose log has lost its end discards that log by itself, and gets the locks again.
 func TestMemberWithAVolumeDiscardsItsLog(t *testing.T) {
 	t.Parallel()
-	c := &quorumCluster{t: t, nodes: make([]*process, 3)}
-	for range c.nodes {
-		c.addrs = append(c.addrs, fixedAddr(t))
-		c.dirs = append(c.dirs, withVolume(t, t.TempDir(), "ext4"))
+	c := newCluster(t, "quorum")
+	for i, dir := range c.dirs {
+		c.dirs[i] = withVolume(t, dir, "ext4")
 	}
-	c.peers = strings.Join(c.addrs, ",")
-	for i := range c.nodes {
-		c.start(i)
-	}
-	for _, p := range c.nodes {
-		p.waitFor("moved the Raft log")
-	}
-	c.end(2, syscall.SIGKILL)
-	before := size(t, firstFile(c.dirs[1]))
-	c.isFree("held")
-	c.end(1, syscall.SIGKILL)
-	must(t, os.Truncate(firstFile(c.dirs[1]), before))
+	c.startAll()
+	c.loseEnd("held")
 	c.start(1)
 	c.start(2)
 	c.nodes[1].waitFor("discarded an outdated log")
