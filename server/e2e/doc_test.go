@@ -21,6 +21,7 @@
 //   - proxytimeout_test.go: a PROXY header that comes late
 //   - admin_test.go, check_test.go, proxy_test.go: the admin port and its probes
 //   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
+//   - clock_test.go: the repair in docs/troubleshooting.md after a clock was far ahead
 //   - log_test.go: a log that nobody reads
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP
 //   - hostile_test.go: random and mutated input, and no descriptors left
