@@ -3,7 +3,9 @@
 package job
 
 import (
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -11,15 +13,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// On a terminal the command stays in the caller's process group, as under flock(1). It can then use the
-// terminal beside the rest of a pipeline, and Ctrl+C reaches the calling script too. This file keeps
-// Run from repeating a signal that the whole group has received.
+// needsCallersGroup reports whether a command on a terminal can't work in a group of its own.
+func needsCallersGroup(c Command) bool {
+	// Only one group can use the terminal, and a pager may read the output. ksh joins a pipeline with sockets.
+	isPiped := slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(output *os.File) bool {
+		info, err := output.Stat()
+		return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
+	})
+	// As a group's leader, setsid(1) forks and exits, and so makes a daemon of its command.
+	return isPiped || filepath.Base(c.Path) == "setsid"
+}
 
-// shareGroup leaves the command in the caller's group, if the job can be told from the caller's other
-// processes. That needs the process table, and the adoption of orphans.
-func (r *run) shareGroup() {
+// shareGroup leaves the command in the caller's group if it needs that, and if the job can be told from the
+// caller's other processes. That takes the process table, and the adoption of orphans.
+func (r *run) shareGroup(c Command) {
 	group := syscall.Getpgrp() // 0 if its leader is outside the PID namespace
-	if r.tty == nil || r.job.adopter == 0 || group == 0 {
+	if r.tty == nil || r.job.adopter == 0 || group == 0 || !needsCallersGroup(c) {
 		return
 	}
 	// A session's leader has no caller in its group, and its exit would send SIGHUP to the leftovers there.
@@ -52,6 +61,7 @@ func (r *run) sharesGroup() bool { return r.job.shared != 0 }
 // passEarlySignals comes before the command starts. The group may have received these signals before the starter was in it.
 func (r *run) passEarlySignals() {
 	r.witness.news()
+	r.callersWitness.news()
 	for len(r.o.Signals) > 0 {
 		r.pass((<-r.o.Signals).(syscall.Signal), wholeJob)
 	}
@@ -65,10 +75,17 @@ func (r *run) receive(s syscall.Signal) {
 	if r.reachedGroup(s) {
 		return
 	}
-	if s == syscall.SIGINT && r.sharesGroup() {
+	switch {
+	case s != syscall.SIGINT:
+	case !r.sharesGroup() && r.tty.mine() && (r.callersWitness == nil || slices.Contains(r.callersWitness.news(), s)):
+		r.out.Interrupted = true
+	default:
 		forgetInterrupt() // it came from kill(1), so the command's status counts
 	}
 	r.pass(s, wholeJob)
+	if s == syscall.SIGTSTP && r.exited && r.tty != nil {
+		r.stopWithJob(s)
+	}
 }
 
 // catchUp handles the signals that have come so far. After a stop, the witness could not explain them any more.
@@ -96,23 +113,35 @@ func (r *run) reachedGroup(s syscall.Signal) bool {
 	return r.witness.explains(s)
 }
 
-// followGroup passes the signals of the shared group on to the other groups of the job.
+// followGroup passes the signals of the command's group on to the other groups of the job.
 func (r *run) followGroup() {
 	for _, s := range r.witness.news() {
 		switch {
+		case !r.sharesGroup() && !r.isFromKeyboard(s):
+			continue
 		case s == syscall.SIGCONT: // see resume
 			continue
 		case s == syscall.SIGTSTP && r.exited:
 			r.stopWithJob(s)
 			continue
-		case s == syscall.SIGTSTP && !r.commandLeadsGroup(): // see stopped
+		case s == syscall.SIGTSTP && (!r.sharesGroup() || !r.commandLeadsGroup()): // see stopped
 			continue
-		case Ends(s):
+		case s == syscall.SIGINT && r.sharesGroup():
+			r.out.Interrupted = r.out.Interrupted || r.tty.mine()
+		case s == syscall.SIGINT:
+			r.out.Interrupted, r.out.CallerMissedIt = true, true
+		}
+		if Ends(s) {
 			r.pinRecent()
 		}
-		r.out.Interrupted = r.out.Interrupted || s == syscall.SIGINT && r.tty.mine()
 		r.pass(s, otherGroups)
 	}
+}
+
+// isFromKeyboard reports whether a signal of the command's own group counts as a key that the user has pressed.
+func (r *run) isFromKeyboard(s syscall.Signal) bool {
+	hasKey := s == syscall.SIGINT || s == syscall.SIGQUIT || s == syscall.SIGTSTP
+	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s]
 }
 
 // commandLeadsGroup reports whether the command is in a group of its own. timeout(1) makes one.
@@ -121,20 +150,39 @@ func (r *run) commandLeadsGroup() bool {
 	return err == nil && group == r.child
 }
 
+// timedOut is the exit status of timeout(1) at its limit.
+const timedOut = 124
+
 // noteControlC is called when the command has exited. Run may not have received the signal yet that has ended it.
 func (r *run) noteControlC(ws syscall.WaitStatus) {
 	diedOfIt := ws.Signaled() && ws.Signal() == syscall.SIGINT
-	if r.sharesGroup() {
-		r.out.Interrupted = r.out.Interrupted || diedOfIt && r.tty.mine()
-		r.followGroup()
+	r.out.Interrupted = r.out.Interrupted || diedOfIt && (r.sharesGroup() && r.tty.mine() || r.tty.has(r.child))
+	r.followGroup()
+	switch {
+	case r.sharesGroup():
 		// sudo reads Ctrl+C as a byte for a terminal of its own, so the group gets no signal.
 		r.out.CallerMissedIt = diedOfIt && r.passedAt[syscall.SIGINT].IsZero() && r.tty.interactive()
+	case diedOfIt && r.isFromKeyboard(syscall.SIGINT):
+		r.out.CallerMissedIt = true
+	case ws.ExitStatus() == timedOut && r.out.CallerMissedIt:
+		r.out.Interrupted, r.out.CallerMissedIt = false, false // `timeout -s INT` signals its own group
+	}
+}
+
+// dismissWitness is polled after the command has exited. It ends a witness that alone keeps the command's own
+// group alive. The caller's group then gets the terminal, so that the keys still have an effect.
+func (r *run) dismissWitness() {
+	if r.job.witness == 0 || r.job.usesOwnGroup() {
 		return
 	}
-	// The witness is in the command's own group, which it would keep alive.
-	sawIt := slices.Contains(r.witness.news(), syscall.SIGINT) && r.passedAt[syscall.SIGINT].IsZero()
+	r.job.search()
+	if r.job.usesOwnGroup() {
+		return
+	}
+	r.followGroup()
 	r.witness.close()
-	r.witness = nil
-	r.out.Interrupted = (diedOfIt || sawIt) && r.tty.has(r.child)
-	r.out.CallerMissedIt = r.out.Interrupted
+	r.witness, r.job.witness = nil, 0
+	if r.tty.has(r.child) {
+		r.tty.reclaim()
+	}
 }

@@ -42,6 +42,8 @@ type members struct {
 	// mark is an entry of the command's environment. Without an adopter, it
 	// identifies the job's orphans.
 	mark string
+	// witness is the pid of a witness in the command's own group, or 0. It is no member.
+	witness int
 
 	groupEnded bool            // the number of the command's group may be reused now
 	known      map[int]process // the command's descendants at the latest search, by pid; daemons too
@@ -185,8 +187,8 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 		_, isChild := found[p.parent]
 		before, wasMember := m.known[p.pid]
 		switch {
-		case p.pid == os.Getpid():
-			return false // the guard
+		case p.pid == os.Getpid(), p.pid == m.witness: // the first one is the guard
+			return false
 		case isChild, m.shared != 0 && m.isCommand(p):
 			return true
 		case m.isShared(p) && p.olderThan(m.command):
@@ -231,6 +233,14 @@ func (m *members) probe() error {
 		}
 	}
 	return m.signal(0)
+}
+
+// usesOwnGroup reports whether a member of the latest search is still in the command's own group, and can be signalled.
+func (m *members) usesOwnGroup() bool {
+	return slices.ContainsFunc(m.members(), func(p process) bool {
+		group, err := syscall.Getpgid(p.pid)
+		return err == nil && group == m.command.pid && syscall.Kill(p.pid, 0) == nil
+	})
 }
 
 // live reports whether the job still has a process.

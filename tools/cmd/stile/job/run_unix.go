@@ -24,6 +24,7 @@ const Supported = true
 func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	r := &run{lease: lease, o: o, held: lease.Context(), tty: openTerminal(), child: -1, continued: make(chan os.Signal, 1)}
 	r.passedAt = map[syscall.Signal]time.Time{}
+	r.sentToGroup = map[syscall.Signal]bool{}
 	defer r.tty.close()
 	if !time.Now().Before(scheduleOf(lease.Expires(), o.Grace).term) || r.held.Err() != nil {
 		return r.out, ErrTooLate
@@ -47,7 +48,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	}
 	defer r.guard.kill()
 
-	r.shareGroup()
+	r.shareGroup(c)
 	defer func() { r.witness.close() }()
 	if r.tty.mine() {
 		defer r.tty.reclaim()
@@ -56,6 +57,9 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), r.job.mark), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setpgid: !r.sharesGroup()}}
 	if !r.sharesGroup() && r.tty.interactive() {
 		attr.Sys.Foreground, attr.Sys.Ctty = true, r.tty.fd
+	} else if r.tty != nil && !r.sharesGroup() {
+		r.callersWitness = startWitness(syscall.Getpgrp(), r.job.mark)
+		defer r.callersWitness.close()
 	}
 	child, starter, err := startWaiting(c, attr)
 	if err != nil {
@@ -64,6 +68,9 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	r.child = child
 	if r.tty != nil && !r.sharesGroup() {
 		r.witness = startWitness(child, r.job.mark)
+		if r.witness != nil {
+			r.job.witness = r.witness.pid
+		}
 	}
 	err = r.job.begin(child)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
@@ -125,10 +132,9 @@ func Catch(to chan os.Signal) {
 var interrupts = make(chan os.Signal, 1)
 
 func forgetInterrupt() {
-	select {
-	case <-interrupts:
-	default:
-	}
+	signal.Stop(interrupts) // waits for a delivery that is under way
+	interrupts = make(chan os.Signal, 1)
+	notify(interrupts, syscall.SIGINT)
 }
 
 // GotControlC reports whether this process was in a terminal's foreground for a SIGINT, at any time after Catch.
@@ -185,7 +191,8 @@ type run struct {
 	left  leftovers
 	out   Outcome
 
-	witness *witness // nil without a terminal
+	witness        *witness // in the command's group; nil without a terminal
+	callersWitness *witness // in the caller's group, if that keeps the terminal while the command has its own
 
 	// continued is the only channel for SIGCONT, so the command is resumed exactly
 	// once. A second resume could undo the user's next Ctrl+Z.
@@ -201,6 +208,7 @@ type run struct {
 	said        string // the latest warning about a command that can't be ended
 	lookedAt    time.Time
 	passedAt    map[syscall.Signal]time.Time
+	sentToGroup map[syscall.Signal]bool // of the command, so its witness tells nothing about them
 }
 
 // pollEvery is how often Run checks for leftover processes. Not all of them are
@@ -234,6 +242,9 @@ func (r *run) loop(children <-chan os.Signal) {
 				r.job.findDaemons()
 				r.guard.pin(r.job.pin(time.Now()))
 			}
+			continue
+		case <-r.witness.woken():
+			r.followGroup()
 			continue
 		case got = <-r.o.Signals:
 		case <-r.continued:
@@ -391,6 +402,7 @@ const sameSignal = 100 * time.Millisecond
 
 // pass hands a signal on to the job.
 func (r *run) pass(s syscall.Signal, to reach) {
+	r.sentToGroup[s] = r.sentToGroup[s] || to == wholeJob
 	if !Ends(s) {
 		_ = r.job.signalIn(to, s) // only a signal that should end the job is worth a warning
 		return
@@ -416,7 +428,7 @@ func (r *run) pass(s syscall.Signal, to reach) {
 
 // foreign is members.foreign, but disregards a witness in the command's own group.
 func (r *run) foreign() bool {
-	if r.witness != nil && !r.sharesGroup() {
+	if r.job.witness != 0 {
 		return syscall.Kill(r.child, 0) == syscall.EPERM
 	}
 	return r.job.foreign()
@@ -487,6 +499,9 @@ func (r *run) reap() {
 		}
 		switch {
 		case err != nil || pid <= 0:
+			if r.exited {
+				r.dismissWitness()
+			}
 			if newGuard && !r.exited {
 				r.look() // sends the schedule to the new guard
 			}

@@ -15,7 +15,7 @@ type reach int
 
 const (
 	wholeJob    reach = iota
-	otherGroups       // than the shared one, which has received the signal already
+	otherGroups       // than the one in which the command was started, which has received the signal already
 )
 
 // targetOf returns the argument of kill(2) that reaches a member. That is its group, so that a process
@@ -48,6 +48,9 @@ func (m *members) targets(to reach) []int {
 		if target < -1 || target > 0 && to == wholeJob {
 			targets[target] = true
 		}
+	}
+	if to == otherGroups && m.shared == 0 {
+		delete(targets, -m.command.pid)
 	}
 	return slices.SortedFunc(maps.Keys(targets), func(a, b int) int { return max(a, -a) - max(b, -b) })
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// witness is an idle process in the command's process group. It tells Run which signals that whole group
+// witness is an idle process in a process group. It tells Run which signals that whole group
 // has received, from the terminal or from `kill %1`, because a Go program can't see who has sent a signal.
 //
 // It is a shell, which runs its traps before it answers a question. Another stile process could
@@ -20,8 +20,9 @@ type witness struct {
 	pid       int
 	questions *os.File
 	answers   *os.File
-	lines     *bufio.Reader
-	owed      int // answers
+	lines     chan string   // closed at the end of answers
+	wake      chan struct{} // see woken
+	owed      int           // answers
 
 	unmatched map[syscall.Signal]bool // see explains
 	matchedAt map[syscall.Signal]time.Time
@@ -63,37 +64,53 @@ func startWitness(group int, mark string) *witness {
 		closeAll(questions, answers)
 		return nil
 	}
-	return &witness{
-		pid: pid, questions: questions, answers: answers, lines: bufio.NewReader(answers),
+	w := &witness{
+		pid: pid, questions: questions, answers: answers, lines: make(chan string, 64), wake: make(chan struct{}, 1),
 		unmatched: map[syscall.Signal]bool{}, matchedAt: map[syscall.Signal]time.Time{},
+	}
+	go w.read()
+	return w
+}
+
+func (w *witness) read() {
+	defer close(w.lines)
+	for s := bufio.NewScanner(w.answers); s.Scan(); w.lines <- s.Text() {
+		if s.Text() != "" && len(w.wake) == 0 {
+			w.wake <- struct{}{}
+		}
 	}
 }
 
+// woken returns a channel that is ready when the witness may have news.
+func (w *witness) woken() <-chan struct{} {
+	if w == nil {
+		return nil
+	}
+	return w.wake
+}
+
 // news returns the signals that the group has received since the previous call. A witness that
-// is dead or stopped has none, so Run then passes all signals on.
+// is dead or stopped sees none, so Run then passes all signals on.
 func (w *witness) news() []syscall.Signal {
 	if w == nil {
 		return nil
 	}
-	_, err := fmt.Fprintln(w.questions)
-	if err != nil {
-		return nil
-	}
+	_, _ = fmt.Fprintln(w.questions) // if the witness is dead, its lines end
 	w.owed++
-	_ = w.answers.SetReadDeadline(time.Now().Add(time.Second)) // a pipe supports it
 	var signals []syscall.Signal
-	for w.owed > 0 {
-		line, _, err := w.lines.ReadLine()
-		if err != nil {
-			break
+	for late := time.After(time.Second); w.owed > 0; {
+		select {
+		case <-late:
+			return signals
+		case line := <-w.lines:
+			number, err := strconv.Atoi(line)
+			if err != nil {
+				w.owed--
+				continue
+			}
+			signals = append(signals, syscall.Signal(number))
+			w.unmatched[syscall.Signal(number)] = true
 		}
-		number, err := strconv.Atoi(string(line))
-		if err != nil {
-			w.owed--
-			continue
-		}
-		signals = append(signals, syscall.Signal(number))
-		w.unmatched[syscall.Signal(number)] = true
 	}
 	return signals
 }
@@ -113,6 +130,8 @@ func (w *witness) close() {
 		return
 	}
 	closeAll(w.questions, w.answers)
+	for range w.lines { // so that read ends
+	}
 	pid, err := syscall.Wait4(w.pid, nil, syscall.WNOHANG, nil)
 	if pid == 0 && err == nil { // otherwise it has been reaped, and the pid may be reused
 		_ = syscall.Kill(w.pid, syscall.SIGKILL)
