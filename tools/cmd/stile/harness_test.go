@@ -4,8 +4,10 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,6 +27,8 @@ import (
 
 // The programs under test, built once.
 var stile, stiled string
+
+var otherStile = flag.String("stile", "", "the absolute path of another stile to test, such as that of a release")
 
 // raceFlag builds stile with the race detector, if the test has it.
 var raceFlag []string
@@ -65,6 +69,8 @@ func buildAndRun(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "building stile and stiled:", err)
 		return 1
 	}
+	flag.Parse()
+	stile = cmp.Or(*otherStile, stile)
 	return m.Run()
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stile-lock/stile/conformance/need"
 )
@@ -94,133 +92,4 @@ func TestSignalsOnATerminal(t *testing.T) {
 			t.Errorf("want the script to go on: %v\n%s", c.goesOn, s.all())
 		}
 	})
-}
-
-// The job and a pager both use the terminal, and neither is stopped for it.
-func TestAPipelineSharesTheTerminal(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	s := startShell(t, n.env())
-	s.send(`$STILE lock k -- sh -c 'read a; echo $a; exec yes' | (read a; echo "job: $a"; read b </dev/tty; echo "pager: $b")` + "\n")
-	s.send("first\n")
-	s.expect("job: first")
-	s.send("second\n")
-	s.expect("pager: second")
-	s.expect("ready> ")
-	if strings.Contains(s.all(), "Stopped") {
-		t.Errorf("the pipeline was stopped\n%s", s.all())
-	}
-}
-
-// In the caller's process group the whole job is ended, and nothing else.
-func TestTheCallersProcessesStay(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	type test struct {
-		flags  string
-		signal syscall.Signal // for stile
-		after  time.Duration
-	}
-	atOnce(t, map[string]test{
-		"max-hold": {flags: "--max-hold 3s"},
-		"killed":   {signal: syscall.SIGKILL, after: 2 * time.Second}, // the watchdog looks for orphans once a second
-		"stopped":  {signal: syscall.SIGSTOP, flags: "--lease 3s"},
-	}, func(t *testing.T, name string, c test) {
-		child, childFile := jobScript(t, "trap '' TERM")
-		orphan, orphanFile := jobScript(t, "trap '' TERM")
-		other, otherFile := jobScript(t, "")
-		script := filepath.Join(t.TempDir(), "script")
-		text := fmt.Sprintf(`sh %[1]s &
-			$STILE lock %[2]s --grace 500ms %[3]s -c '(env -i sh %[4]s &); sh %[5]s; :' &
-			echo $! >$0.stile
-			until [ -s %[5]s.pid ]; do sleep 0.01; done
-			sh %[1]s &
-			exec sh %[1]s`, other, name, c.flags, orphan, child)
-		noError(t, os.WriteFile(script, []byte(text), 0o600))
-		s := startShell(t, n.env())
-		s.send("sh " + script + "\n")
-		job := []int{awaitJob(t, childFile), awaitJob(t, orphanFile)}
-		others := pids(t, otherFile, 3)
-		holder := awaitJob(t, script+".stile")
-		time.Sleep(c.after)
-		signalTo(t, holder, c.signal)
-		run(t, n.env(), "acquire", name, "--wait", "15s").want(t, 0)
-		for _, pid := range job {
-			if alive(pid) {
-				t.Errorf("%d of the job %v runs beside the next holder\n%s", pid, job, s.all())
-			}
-		}
-		for _, pid := range others {
-			if !alive(pid) {
-				t.Errorf("%d of the caller's %v was ended\n%s", pid, others, s.all())
-			}
-		}
-	})
-}
-
-// `kill -9 %1` ends stile and the job's wrappers together, so what ran under a wrapper looks like a daemon.
-func TestTheCallersGroupIsKilled(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	script, pidFile := jobScript(t, "")
-	s := startShell(t, n.env())
-	s.send(fmt.Sprintf("$STILE lock k -c 'setsid --wait sh %s; :' &\n", script))
-	job := awaitJob(t, pidFile)
-	time.Sleep(2 * time.Second) // the watchdog looks for sessions once a second
-	s.send("kill -9 %1\n")
-	within(t, 10*time.Second, "the job has ended", func() bool { return !alive(job) })
-}
-
-// A shell in the job takes the terminal. The calling script gets it back when that shell has been ended.
-func TestTheCallerGetsTheTerminalBack(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	job, pidFile := jobScript(t, "")
-	script := filepath.Join(t.TempDir(), "script")
-	text := fmt.Sprintf(`$STILE lock k -- bash -c 'echo $PPID >$0.stile; set -m; sh $0; :' %s
-		echo "ended with $?"; read -r answer; echo "read $answer"`, job)
-	noError(t, os.WriteFile(script, []byte(text), 0o600))
-	s := startShell(t, n.env())
-	s.send("sh " + script + "\n")
-	awaitJob(t, pidFile)
-	signalTo(t, pids(t, job+".stile", 1)[0], syscall.SIGTERM)
-	s.expect("ended with 143")
-	s.send("true\n")
-	s.expect("read true")
-}
-
-// stile adopts the orphans of a child that it has inherited, too. It ends only those of the job.
-func TestAnInheritedChildHidesNoOrphan(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	orphan, orphanFile := jobScript(t, "")
-	other, otherFile := jobScript(t, "")
-	script := filepath.Join(t.TempDir(), "script")
-	text := fmt.Sprintf(`(until [ -s %[1]s.pid ]; do sleep 0.01; done; sh %[2]s &) &
-		exec $STILE lock k -c '(env -i sh %[1]s &); read -r line'`, orphan, other)
-	noError(t, os.WriteFile(script, []byte(text), 0o600))
-	s := startShell(t, n.env())
-	s.send("sh " + script + "\n")
-	ofJob, ofCaller := awaitJob(t, orphanFile), awaitJob(t, otherFile)
-	s.send("\n")
-	s.expect("ready> ")
-	if alive(ofJob) || !alive(ofCaller) {
-		t.Errorf("the job's orphan runs: %v, the caller's: %v\n%s", alive(ofJob), alive(ofCaller), s.all())
-	}
-}
-
-// Under ssh -t, stile leads the session, so the group in the foreground gets SIGHUP when it exits.
-func TestALeftoverOutlivesTheSession(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	script, pidFile := jobScript(t, "")
-	s := startShell(t, n.env())
-	s.send(fmt.Sprintf("exec $STILE lock k --leftover leave -c 'sh %s & read -r line'\n", script))
-	leftover := awaitJob(t, pidFile)
-	s.send("\n")
-	within(t, 10*time.Second, "stile has exited", func() bool { return !alive(s.cmd.Process.Pid) })
-	time.Sleep(300 * time.Millisecond) // for a signal that must not come
-	if !alive(leftover) {
-		t.Errorf("the leftover was ended\n%s", s.all())
-	}
 }

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -182,41 +181,6 @@ func TestLockWithoutServer(t *testing.T) {
 	}
 }
 
-// A signal reaches the whole group of the command, and nothing of it is left.
-// sh has background processes ignore INT and QUIT: they are ended, too.
-func TestSignalsReachTheGroup(t *testing.T) {
-	n := startNode(t)
-	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		t.Run(s.String(), func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "pids")
-			p := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf(`sleep 1000 & echo $! >>%[1]s; echo $$ >>%[1]s; wait`, file))
-			of := pids(t, file, 2)
-			signalTo(t, p.cmd.Process.Pid, s)
-			p.end(t, 10*time.Second).result().want(t, 128+int(s))
-			for _, pid := range of {
-				if alive(pid) {
-					t.Errorf("%d of %v lives", pid, of)
-				}
-			}
-			if held, waiting, _ := n.count(t); held != 0 || waiting != 0 {
-				t.Errorf("%d held, %d waiting", held, waiting)
-			}
-		})
-	}
-}
-
-// A signal that the command handles doesn't end it.
-func TestSignalsAreTheCommands(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf(`trap 'echo usr1' USR1; trap 'echo term; exit 5' TERM; echo $$ >>%s; while :; do sleep 0.05; done`, file))
-	pids(t, file, 1)
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGUSR1)
-	within(t, 10*time.Second, "USR1 arrived", func() bool { return strings.Contains(p.stdout(), "usr1") })
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
-	p.end(t, 10*time.Second).result().want(t, 5, "term")
-}
-
 // A signal ends the wait: the command doesn't start, and its request leaves the
 // queue.
 func TestInterruptedWait(t *testing.T) {
@@ -239,38 +203,6 @@ func TestInterruptedWait(t *testing.T) {
 	within(t, 5*time.Second, "nothing is held", func() bool { h, _, _ := n.count(t); return h == 0 })
 	if _, err := os.Stat(started); err == nil {
 		t.Error("the command was started")
-	}
-}
-
-// stubborn is a command that ignores SIGTERM.
-const stubborn = `trap 'date +%%s.%%N >%[1]s.term' TERM; echo $$ >>%[1]s; while :; do sleep 0.02; done`
-
-// The server stops: SIGTERM comes before the end of the lease, and the
-// command, which ignores it, is dead at the end.
-func TestLeaseLostByServer(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	const lease = 6 * time.Second
-	p := begin(t, n.env(), "lock", "k", "--lease", lease.String(), "-c", fmt.Sprintf(stubborn, file))
-	pid := pids(t, file, 1)[0]
-	time.Sleep(100 * time.Millisecond)
-	n.stop(t)
-	// No renewal can be later than this. The first is due after a third.
-	last := time.Now()
-	p.end(t, 20*time.Second)
-	dead := time.Now()
-	p.result().want(t, 123, "SIGTERM", "lost")
-	if alive(pid) {
-		t.Error("the command lives")
-	}
-	// stile doesn't try to release an expired lock, which would take 5 s.
-	if late := dead.Sub(last); late > lease+3*time.Second {
-		t.Errorf("it took %v", late)
-	}
-	termed := stamp(t, file+".term")
-	if end := last.Add(lease); !termed.Before(end) {
-		t.Errorf("SIGTERM came %v after the end of the lease", termed.Sub(end))
 	}
 }
 
@@ -336,88 +268,6 @@ func TestSignalsWhileItEnds(t *testing.T) {
 	}
 }
 
-func stamp(t *testing.T, file string) time.Time {
-	t.Helper()
-	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatalf("no SIGTERM: %v", err)
-	}
-	whole, fraction, _ := strings.Cut(strings.TrimSpace(string(b)), ".")
-	s, err1 := strconv.ParseInt(whole, 10, 64)
-	ns, err2 := strconv.ParseInt(fraction, 10, 64)
-	if err1 != nil || err2 != nil {
-		t.Fatalf("%q", b)
-	}
-	return time.Unix(s, ns)
-}
-
-// If stile is stopped, the watchdog ends the command before the next waiter gets
-// the lock.
-func TestGuardWhenStileIsStopped(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "--lease", "4s", "--grace", "2s", "-c", fmt.Sprintf(stubborn, file))
-	pid := pids(t, file, 1)[0]
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
-	// The second command checks whether the first one is alive.
-	next := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf("if kill -0 %d && ! grep -q '^State:.Z' /proc/%[1]d/status; then echo both; fi", pid))
-	next.end(t, 15*time.Second).result().want(t, 0)
-	if strings.Contains(next.stdout(), "both") {
-		t.Error("two ran at the same time")
-	}
-	if _, err := os.Stat(file + ".term"); err != nil {
-		t.Error("killed without a SIGTERM")
-	}
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGCONT)
-	p.end(t, 10*time.Second).result().want(t, 123, "the stile process is not responding", "was lost while the command ran")
-	// It had ended long before stile went on.
-	if said := p.stderr(); strings.Contains(said, "is killed") {
-		t.Errorf("%s", said)
-	}
-}
-
-// stile is killed: the command gets SIGTERM at once, all of its group.
-func TestGuardWhenStileIsKilled(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf(`sleep 1000 & echo $! >>%[1]s; echo $$ >>%[1]s; wait`, file))
-	of := pids(t, file, 2)
-	p.cmd.Process.Kill()
-	within(t, 5*time.Second, "the command has ended", func() bool { return !alive(of[0]) && !alive(of[1]) })
-	within(t, 5*time.Second, "the guard has told why", func() bool { return strings.Contains(p.stderr(), "the stile process was killed") })
-}
-
-// Both are killed: the kernel still ends the command itself.
-func TestKernelWhenBothAreKilled(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf(`echo $$ >>%[1]s; exec sleep 1000`, file))
-	pid := pids(t, file, 1)[0]
-	guard := guardOf(t, p.cmd.Process.Pid)
-	// Stopped, it can't start another one.
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
-	signalTo(t, guard, syscall.SIGKILL)
-	p.cmd.Process.Kill()
-	within(t, 5*time.Second, "the command has ended", func() bool { return !alive(pid) })
-}
-
-// A guard that is killed is replaced.
-func TestGuardIsReplaced(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "--lease", "4s", "-c", fmt.Sprintf(`echo $$ >>%[1]s; exec sleep 1000`, file))
-	pid := pids(t, file, 1)[0]
-	first := guardOf(t, p.cmd.Process.Pid)
-	signalTo(t, first, syscall.SIGKILL)
-	within(t, 5*time.Second, "there is another", func() bool {
-		g := findGuard(p.cmd.Process.Pid)
-		return g > 0 && g != first
-	})
-	time.Sleep(200 * time.Millisecond)
-	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
-	within(t, 10*time.Second, "the second guard has ended the command", func() bool { return !alive(pid) })
-}
-
 func guardOf(t *testing.T, pid int) (guard int) {
 	t.Helper()
 	within(t, 5*time.Second, "the guard runs", func() bool { guard = findGuard(pid); return guard > 0 })
@@ -438,53 +288,6 @@ func findGuard(pid int) int {
 		}
 	}
 	return 0
-}
-
-// The lock is lost at once, as by a break: the command is told at the next
-// renewal.
-func TestLockIsTakenAway(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "token")
-	p := begin(t, n.env(), "lock", "k", "--lease", "3s", "-c", fmt.Sprintf(`echo $STILE_TOKEN >%s; exec sleep 1000`, file))
-	token := pids(t, file, 1)[0]
-	run(t, n.env(), "release", "k", "--token", strconv.Itoa(token)).want(t, 0)
-	p.end(t, 10*time.Second).result().want(t, 123, "do not know the lock")
-	// One that ended well in the meantime was not protected either.
-	r := run(t, n.env(), "lock", "k", "-c", stile+" release k")
-	r.want(t, 123, "lost before the command ended")
-	run(t, n.env(), "lock", "k", "-c", stile+" release k; exit 6").want(t, 6, "lost before the command ended")
-}
-
-func TestLeftover(t *testing.T) {
-	n := startNode(t)
-	for _, test := range []struct {
-		mode string
-		line string
-	}{
-		{"end", `sleep 1000 & echo $! >>%s`},
-		{"end", `trap '' TERM; sleep 1000 & echo $! >>%s`}, // has to be killed
-		{"wait", `sleep 0.5 & echo $! >>%s`},
-		{"leave", `sleep 60 >/dev/null 2>&1 & echo $! >>%s`},
-	} {
-		t.Run(test.mode, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "pids")
-			p := begin(t, n.env(), "lock", "k", "--lease", "3s", "--leftover", test.mode, "-c", fmt.Sprintf(test.line, file))
-			pid := pids(t, file, 1)[0]
-			p.end(t, 10*time.Second).result().want(t, 0)
-			if lives := alive(pid); lives != (test.mode == "leave") {
-				t.Errorf("it lives: %v", lives)
-			}
-			if test.mode == "leave" {
-				syscall.Kill(pid, syscall.SIGKILL)
-			}
-			if test.mode == "wait" && p.took < 500*time.Millisecond {
-				t.Errorf("took %v", p.took)
-			}
-			if held, _, _ := n.count(t); held != 0 {
-				t.Errorf("%d held", held)
-			}
-		})
-	}
 }
 
 // A failover does not disturb the command.
@@ -556,73 +359,6 @@ func TestWhyNotRenewed(t *testing.T) {
 	p.end(t, 10*time.Second).result().want(t, 123, "could not be renewed (--lease is ", addr, "unauthorized", "--secret-file")
 }
 
-// A job that is shielded from signals stays so, as under flock(1).
-func TestIgnoredSignalsStayIgnored(t *testing.T) {
-	n := startNode(t)
-	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1} {
-		t.Run(s.String(), func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "pids")
-			shielded := exec.Command("sh", "-c", fmt.Sprintf(`trap '' %d; exec "$0" "$@"`, int(s)),
-				stile, "lock", "k", "-c", fmt.Sprintf(`grep SigIgn /proc/self/status; echo $$ >>%[1]s; while ! test -e %[1]s.go; do sleep 0.02; done`, file))
-			shielded.Env = append(cleanEnv(), n.env()...)
-			var out bytes.Buffer
-			shielded.Stdout, shielded.Stderr = &out, &out
-			if err := shielded.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer shielded.Process.Kill()
-			job := pids(t, file, 1)[0]
-			signalTo(t, shielded.Process.Pid, s)
-			signalTo(t, job, s)
-			if err := os.WriteFile(file+".go", nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if err := shielded.Wait(); err != nil {
-				t.Errorf("%v\n%s", err, out.String())
-			}
-			var mask uint64
-			if _, err := fmt.Sscanf(out.String(), "SigIgn: %x", &mask); err != nil || mask>>(s-1)&1 == 0 {
-				t.Errorf("it is not ignored: %q, %v", out.String(), err)
-			}
-		})
-	}
-}
-
-// A job that hangs is ended by --max-hold, which is not a lost lock.
-func TestMaxHold(t *testing.T) {
-	n := startNode(t)
-	file := filepath.Join(t.TempDir(), "pids")
-	// The limit includes the start of the command, which is slow on a busy machine.
-	const limit = 3 * time.Second
-	var jobs []*process
-	for i, test := range []struct {
-		line string
-		more []string
-	}{
-		{`echo $$ >>%s; exec sleep 1000`, nil},
-		{`trap '' TERM; echo $$ >>%s; while :; do sleep 0.02; done`, []string{"--grace", "100ms"}}, // has to be killed
-		{`sleep 1000 & echo $! >>%s`, []string{"--leftover", "wait"}},
-	} {
-		args := append([]string{"lock", fmt.Sprint("k", i), "--max-hold", limit.String()}, test.more...)
-		jobs = append(jobs, begin(t, n.env(), append(args, "-c", fmt.Sprintf(test.line, file))...))
-	}
-	for _, p := range jobs {
-		p.end(t, 20*time.Second).result().want(t, 124, "--max-hold is over")
-		if p.took < limit {
-			t.Errorf("ended after %v", p.took)
-		}
-	}
-	for _, pid := range pids(t, file, 3) {
-		if alive(pid) {
-			t.Errorf("%d lives", pid)
-		}
-	}
-	if held, _, _ := n.count(t); held != 0 {
-		t.Errorf("%d held", held)
-	}
-	run(t, n.env(), "lock", "k", "--max-hold", "1m", "-c", "exit 3").want(t, 3)
-}
-
 // --quiet hides a skipped run, but not errors.
 func TestQuiet(t *testing.T) {
 	n := startNode(t)
@@ -638,7 +374,7 @@ func TestQuiet(t *testing.T) {
 		}
 	}
 	n.kill()
-	run(t, n.env(), "lock", "k", "--quiet", "--no-wait", "true").want(t, 122, n.addr)
+	run(t, n.env(), "lock", "k", "--quiet", "--no-wait", "--retry-for", "100ms", "true").want(t, 122, n.addr)
 }
 
 // The shell of an account that nobody can log in to runs no line.

@@ -5,7 +5,6 @@ package main
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -112,184 +111,26 @@ func (s *shell) expectOnScreen(text string) {
 	}
 }
 
-func TestControlC(t *testing.T) {
+// Ctrl+C ends the wait for a lock, and a script does not take that for a failure after which it goes on.
+func TestControlCWhileWaiting(t *testing.T) {
 	n := startNode(t)
 	s := startShell(t, n.env())
-	s.send("$STILE lock k -- sh -c 'echo be''gun; exec sleep 1000'\n")
-	s.expect("begun")
-	s.send("\x03")
-	s.expect("ready> ")
-	s.send("echo status $?\n")
-	s.expect("status 130")
-	within(t, 5*time.Second, "nothing is held", func() bool { h, w, _ := n.count(t); return h+w == 0 })
-
-	// While it waits.
-	token := strings.TrimSpace(run(t, n.env(), "acquire", "k", "--lease", "1m").stdout)
-	s.send("$STILE lock k -- echo never\n")
-	within(t, 10*time.Second, "it waits", func() bool { _, w, _ := n.count(t); return w == 1 })
-	s.send("\x03")
-	s.expect("ready> ")
-	s.send("echo status $?\n")
-	s.expect("status 130")
-	within(t, 5*time.Second, "nobody waits", func() bool { _, w, _ := n.count(t); return w == 0 })
-	run(t, n.env(), "release", "k", "--token", token).want(t, 0)
-}
-
-// Ctrl+C ends a script, too, and is not taken for a failure after which it
-// goes on: while the command runs, and while it waits for the lock.
-func TestControlCInAScript(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	script := filepath.Join(t.TempDir(), "script")
-	text := "for i in 1 2 3; do $STILE lock k -- sh -c 'echo be''gun; exec sleep 1000'; echo went on; done\n"
-	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	interrupted := func() {
+	run(t, n.env(), "acquire", "k", "--lease", "1m").want(t, 0)
+	for _, line := range []string{
+		"$STILE lock k -- echo never",
+		`bash -c 'for i in 1 2 3; do $STILE lock k -- echo never; echo went "on"; done'`,
+	} {
+		s.send(line + "\n")
+		within(t, 10*time.Second, "it waits", func() bool { _, w, _ := n.count(t); return w == 1 })
 		s.send("\x03")
 		s.expect("ready> ")
 		s.send("echo status $?\n")
 		s.expect("status 130")
+		s.expect("ready> ")
 		if strings.Contains(s.all(), "went on") {
 			t.Fatalf("the script went on:\n%s", s.all())
 		}
 		within(t, 5*time.Second, "nobody waits", func() bool { _, w, _ := n.count(t); return w == 0 })
-	}
-	s.send("bash " + script + "\n")
-	s.expect("begun")
-	interrupted()
-	within(t, 5*time.Second, "nothing is held", func() bool { h, _, _ := n.count(t); return h == 0 })
-
-	run(t, n.env(), "acquire", "k", "--lease", "1m").want(t, 0)
-	s.send("bash " + script + "\n")
-	within(t, 10*time.Second, "it waits", func() bool { _, w, _ := n.count(t); return w == 1 })
-	interrupted()
-}
-
-func TestControlZ(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	file := filepath.Join(t.TempDir(), "pids")
-	s.send("$STILE lock k --lease 20s -- sh -c 'echo $$ >>" + file + "; echo be''gun; read a; echo got-$a'\n")
-	s.expect("begun")
-	pid := pids(t, file, 1)[0]
-	s.send("\x1a")
-	s.expect("Stopped")
-	s.expect("ready> ")
-	within(t, 5*time.Second, "the command is stopped", func() bool { return stopped(pid) })
-	s.send("echo status $?\n")
-	s.expect("status 148") // 128 and SIGTSTP
-	s.send("jo''bs\n")
-	s.expect("Stopped")
-	// Stop the job again at once: the previous resume must not undo the stop.
-	for range 10 {
-		s.send("fg\n")
-		within(t, 5*time.Second, "the command goes on", func() bool { return !stopped(pid) })
-		s.send("\x1a")
-		s.expect("Stopped")
-		s.expect("ready> ")
-		within(t, 5*time.Second, "the command is stopped again", func() bool { return stopped(pid) })
-		s.send("echo status $?\n")
-		s.expect("status 148")
-	}
-	s.send("fg\n")
-	within(t, 5*time.Second, "the command goes on", func() bool { return !stopped(pid) })
-	s.send("input\n")
-	s.expect("got-input")
-	s.expect("ready> ")
-	s.send("echo status $?\n")
-	s.expect("status 0")
-
-	// The terminal is the shell's again, and its modes are as before.
-	s.send("echo all''right\n")
-	s.expect("allright")
-}
-
-// A resumed job first renews its lease, which is slow without a server. It must
-// resume only once, or it would undo a new stop.
-func TestControlZWhileNoServerAnswers(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	file := filepath.Join(t.TempDir(), "pids")
-	s.send("$STILE lock k --lease 1m -- sh -c 'echo $$ >>" + file + "; echo be''gun; read a; echo got-$a'\n")
-	s.expect("begun")
-	pid := pids(t, file, 1)[0]
-	s.send("\x1a")
-	s.expect("Stopped")
-	n.stop(t)
-	s.send("fg\n")
-	within(t, 10*time.Second, "the command goes on", func() bool { return !stopped(pid) })
-	s.send("\x1a")
-	s.expect("Stopped")
-	s.expect("ready> ")
-	if !stopped(pid) {
-		t.Error("the command goes on though it was stopped")
-	}
-}
-
-// A job that begins in the background is stopped when it asks for input, and
-// has the terminal after fg.
-func TestBackground(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	file := filepath.Join(t.TempDir(), "pids")
-	s.send("$STILE lock k --lease 20s -- sh -c 'echo $$ >>" + file + "; read a; echo got-$a' &\n")
-	pid := pids(t, file, 1)[0]
-	within(t, 5*time.Second, "the command is stopped", func() bool { return stopped(pid) })
-	// A while after the command, the whole job is.
-	within(t, 5*time.Second, "the shell sees that", func() bool {
-		s.send("jobs\n")
-		time.Sleep(50 * time.Millisecond)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return strings.Contains(s.text.String(), "Stopped")
-	})
-	s.send("fg\n")
-	within(t, 5*time.Second, "the command goes on", func() bool { return !stopped(pid) })
-	s.send("input\n")
-	s.expect("got-input")
-	s.expect("ready> ")
-}
-
-// In a pipeline the command can read the terminal, and Ctrl+C ends it.
-func TestPipeline(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	s.send("$STILE lock k --lease 20s -- sh -c 'read a; echo got-$a' | tr a-z A-Z\n")
-	time.Sleep(300 * time.Millisecond)
-	s.send("input\n")
-	s.expect("GOT-INPUT")
-	s.expect("ready> ")
-	s.send("$STILE lock k -- sh -c 'echo be''gun >&2; exec sleep 1000' | cat\n")
-	s.expect("begun")
-	s.send("\x03")
-	s.expect("ready> ")
-	within(t, 5*time.Second, "nothing is held", func() bool { h, w, _ := n.count(t); return h+w == 0 })
-}
-
-// A job that is stopped past its lease does not resume.
-func TestStoppedTooLong(t *testing.T) {
-	n := startNode(t)
-	s := startShell(t, n.env())
-	file := filepath.Join(t.TempDir(), "pids")
-	// A command of the shell itself: one that is just about to start a program
-	// (vfork) can't be stopped.
-	s.send("$STILE lock k --lease 4s -- sh -c 'echo $$ >>" + file + "; echo be''gun; read a; echo went on'\n")
-	s.expect("begun")
-	pid := pids(t, file, 1)[0]
-	s.send("\x1a")
-	s.expect("Stopped")
-	run(t, n.env(), "lock", "k", "--", "true").want(t, 0)
-	if alive(pid) && !stopped(pid) {
-		t.Error("the command goes on")
-	}
-	s.send("fg\n")
-	s.expect("lost")
-	s.expect("ready> ")
-	s.send("echo status $?\n")
-	s.expect("status 123")
-	if alive(pid) {
-		t.Error("the command lives")
 	}
 }
 

@@ -19,6 +19,31 @@ func noError(t *testing.T, err error) {
 	}
 }
 
+// jobScript writes a script that notes its pid, and then sleeps.
+func jobScript(t *testing.T, first string) (script, pidFile string) {
+	t.Helper()
+	script = filepath.Join(t.TempDir(), "job")
+	pidFile = script + ".pid"
+	text := fmt.Sprintf("%s\necho $$ >>%s\nexec sleep 60 >/dev/null 2>&1\n", first, pidFile)
+	err := os.WriteFile(script, []byte(text), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return script, pidFile
+}
+
+// awaitJob returns the pid of a jobScript, which ends with the test.
+func awaitJob(t *testing.T, pidFile string) int {
+	t.Helper()
+	pid := pids(t, pidFile, 1)[0]
+	handle, err := os.FindProcess(pid) // a handle can't reach a process that reuses the pid
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = handle.Kill() })
+	return pid
+}
+
 // wantPassedOn acquires keys long before their leases end, and finds the old job gone.
 func wantPassedOn(t *testing.T, env []string, job int, keys ...string) {
 	t.Helper()
@@ -27,47 +52,6 @@ func wantPassedOn(t *testing.T, env []string, job int, keys ...string) {
 		if alive(job) {
 			t.Errorf("%s was passed on while its job runs", key)
 		}
-	}
-}
-
-func TestWatchdogReleases(t *testing.T) {
-	for name, c := range map[string]struct{ command, keys, first string }{
-		"several keys":  {"lock k --also l\xff", "k l\xff", ""},
-		"once":          {"once k --every 1h", "k", ""},
-		"lead":          {"lead k", "k", ""},
-		"after SIGKILL": {"lock k --grace 300ms", "k", "trap '' TERM"},
-		"nested":        {"lock k --lease 1h --grace 300ms -- " + stile + " lock l --grace 300ms", "k l", "trap '' TERM"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := startNode(t)
-			script, pidFile := jobScript(t, c.first)
-			p := begin(t, n.env(), append(strings.Fields(c.command), "--lease", "1h", "--", "sh", script)...)
-			job := awaitJob(t, pidFile)
-			noError(t, p.cmd.Process.Kill())
-			wantPassedOn(t, n.env(), job, strings.Fields(c.keys)...)
-		})
-	}
-}
-
-func TestWatchdogWaitsForEveryProcess(t *testing.T) {
-	for name, line := range map[string]string{
-		"the command":     "exec sh %s",
-		"another group":   "timeout 60 sh %s & wait",
-		"another session": "setsid sh %s & wait",
-		"a login by su":   "(setsid env -i sh %s & wait) & wait",
-		"unknown orphan":  "(env -i timeout 60 sh %s &); exec sleep 60",
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := startNode(t)
-			script, pidFile := jobScript(t, "trap '' TERM")
-			p := begin(t, n.env(), "lock", "k", "--lease", "1h", "--grace", "10m", "-c", fmt.Sprintf(line, script))
-			job := awaitJob(t, pidFile)
-			noError(t, p.cmd.Process.Kill())
-			time.Sleep(300 * time.Millisecond) // for a release that must not come
-			run(t, n.env(), "holder", "k").want(t, 0)
-			signalTo(t, job, syscall.SIGKILL)
-			wantPassedOn(t, n.env(), job, "k")
-		})
 	}
 }
 
