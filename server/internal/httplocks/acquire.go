@@ -34,6 +34,12 @@ type acquire struct {
 }
 
 func (c *call) acquire() {
+	// After a pause, this node may read a request that its caller has long repeated elsewhere. The nonce may be forgotten by
+	// now (SPEC.md 9.7), so the request would take a lock that nobody releases. net/http notices the hang-up too late for that.
+	if hasHungUp(connOf(c.r)) {
+		c.fail(problemOf(protocol.CodeStopping, "")) // the caller does not read this
+		return
+	}
 	q := &acquire{call: c, until: time.Now().Add(c.wait)}
 	ctx, end := c.waiting()
 	defer end()
@@ -164,9 +170,17 @@ func (q *acquire) timedOut(ctx context.Context, perhapsHeld bool, roleMoved func
 	}
 	if h != nil && h.Holding != nil {
 		p.Detail += " (" + h.text + ")"
+		if h.By == q.caller.name {
+			p.Detail += mayBeOwnGrant
+		}
 	}
 	return p
 }
+
+// mayBeOwnGrant is for a caller that has not got the response to an earlier attempt. Only the caller can tell whether
+// the grant is its own: all programs of a machine have the same name by default.
+const mayBeOwnGrant = ". The holder has your name. If its name or value shows that it is your own earlier attempt, " +
+	"release it with DELETE and the holder's token. To avoid that, send each attempt with the same Idempotency-Key"
 
 // refused returns the problem for a refusal, or nil to go on with the spare nonce: if this request has
 // spent its nonce itself, the caller has not seen how that ended (SPEC.md 13.7). But a caller with an

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/stile-lock/stile/server/internal/tcpstate"
 )
 
 // clientOf returns the address of a request's client. Each proxy appends the address that it sees to
@@ -42,6 +44,23 @@ func parseForwarded(entry string) (from netip.AddrPort, ok bool) {
 		ip, err = netip.ParseAddr(strings.Trim(entry, "[]"))
 	}
 	return netip.AddrPortFrom(ip.Unmap().WithZone(""), from.Port()), err == nil
+}
+
+// hasHungUp reports whether the kernel knows that the client has closed its connection.
+func hasHungUp(nc net.Conn) bool {
+	tcp, ok := socketOf(nc).(*net.TCPConn)
+	return ok && tcpstate.ClosedByPeer(tcp)
+}
+
+// socketOf returns the connection below TLS and below the PROXY protocol.
+func socketOf(nc net.Conn) net.Conn {
+	for {
+		over, ok := nc.(interface{ NetConn() net.Conn })
+		if !ok {
+			return nc
+		}
+		nc = over.NetConn()
+	}
 }
 
 // nameOf is the name under which operators see a client.

@@ -59,10 +59,7 @@ type answer struct {
 
 // abort closes the connection so that no request in it is delivered later (SPEC.md 11.3).
 func (c *conn) abort() {
-	nc := c.Conn
-	if over, ok := nc.(interface{ NetConn() net.Conn }); ok {
-		nc = over.NetConn()
-	}
+	nc := socketOf(c.Conn)
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
 	}

@@ -363,3 +363,20 @@ func TestAPollingCallerKeepsOneConnection(t *testing.T) {
 		}
 	})
 }
+
+// The node of the first attempt has died with the response, and with the nonce that could cancel the grant.
+func TestARetryThatMeetsItsOwnGrant(t *testing.T) {
+	const advice = "release it with DELETE and the holder's token"
+	run(t, func(w *world) {
+		w.send("POST /v1/locks/k?name=ann").want("200")
+		w.route("other:1")
+		for _, retry := range []string{"", "&wait=2", "\nIdempotency-Key: new"} {
+			w.send("POST /v1/locks/k?name=ann"+retry).want("409", `"code":"timeout"`, advice, `"holder":{"token":"1"`)
+		}
+		if got := <-w.send("POST /v1/locks/k?name=bob").response; !strings.HasPrefix(got, "409") || strings.Contains(got, advice) {
+			t.Errorf("another caller gets %s", got)
+		}
+		w.send("DELETE /v1/locks/k?token=1").want("200")
+		w.send("POST /v1/locks/k?name=ann").want("200")
+	})
+}

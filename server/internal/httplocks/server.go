@@ -3,7 +3,7 @@
 // limits and metrics.
 //
 //   - server.go: the routes and their limits
-//   - caller.go: where a request comes from
+//   - caller.go: where a request comes from, and whether its caller is still there
 //   - origin.go, auth.go: whether it is served: not for web pages, and only with a secret or a certificate
 //   - params.go, body.go: read the parameters of a request
 //   - locks.go, acquire.go: what each method does

@@ -53,3 +53,6 @@ func (s *skipping) Read(b []byte) (int, error) {
 
 // CloseWrite lets net/http deliver a response to a request that it has not read to its end.
 func (s *skipping) CloseWrite() error { return s.proxied.CloseWrite() }
+
+// NetConn returns the connection below, as that of a tls.Conn does.
+func (s *skipping) NetConn() net.Conn { return s.proxied.TCPConn }
