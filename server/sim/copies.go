@@ -20,7 +20,8 @@ type fate struct {
 
 	ended    bool // by a client or an operator, or undone before a client was told
 	expired  bool // at some node
-	rivalled bool // a node that did not have it has granted the key with a greater token
+	rivalled bool // a node that did not have it, or did not know of another holder, has granted the key with a greater token
+	crowded  bool // the key was granted in the place of another holder, whose lease had ended only on one side
 
 	promised  map[*process]Time // the end of the lease, as each active node has last set it
 	lateness  lateness
@@ -87,12 +88,17 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 func (s *Sim) beginFate(p *process, c *locktable.Change) {
 	f := &fate{key: string(c.Key), nonce: string(c.Nonce.Bytes()), token: c.Token, promised: map[*process]Time{}}
 	others := s.fates.byKey[f.key]
-	// A grant that this table lacks may live on elsewhere, even if its lease has ended here. In a merge, the
-	// greatest tokens of both sides then displace the others.
-	contested := slices.ContainsFunc(others, func(o *fate) bool { return !o.ended && !p.has(o) && s.mayLiveOn(o, p) })
+	// A grant that this table lacks may live on elsewhere. If its lease has ended here, the new grant replaces only that one.
+	// Otherwise two nodes have granted the key without knowing of each other, and any holder may lose it.
+	missing := slices.DeleteFunc(slices.Clone(others), func(o *fate) bool { return o.ended || p.has(o) || !s.mayLiveOn(o, p) })
+	split := slices.ContainsFunc(missing, func(o *fate) bool { return !o.expired })
 	for _, o := range others {
-		f.rivalled = f.rivalled || o.token > f.token
-		o.rivalled = o.rivalled || (contested && o.token < f.token)
+		if o.token > f.token {
+			f.rivalled = true
+			continue
+		}
+		o.rivalled = o.rivalled || split || slices.Contains(missing, o)
+		o.crowded = o.crowded || len(missing) > 0
 	}
 	s.fates.byToken[f.token] = f
 	s.fates.byKey[f.key] = append(s.fates.byKey[f.key], f)
@@ -185,7 +191,7 @@ func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 		return "a client ended it"
 	case c.until <= s.now || f.lastPromise() <= s.now || (f.expired && !s.stillPromised(f)):
 		return "its lease ended"
-	case f.rivalled:
+	case f.rivalled || (f.crowded && f.expired):
 		return "the other side granted the key"
 	}
 	return ""

@@ -193,6 +193,7 @@ func (s *Sim) begin() {
 	}
 	s.after(monitorEvery, s.monitor)
 	s.addSleepers()
+	s.turnPermit()
 }
 
 // step lets the next event happen, and reports whether one was due by the time.

@@ -15,6 +15,7 @@ import (
 const (
 	sleeperMark  = "sleeper"
 	mostSleepers = 4
+	sleeperPool  = sleeperMark + "s" // a semaphore with two permits
 )
 
 func isSleeper(key string) bool { return strings.HasPrefix(key, sleeperMark) }
@@ -42,10 +43,30 @@ func (s *Sim) addSleepers() {
 	}
 }
 
+// turnPermit keeps one permit of a semaphore asleep, while the other passes from holder to holder. Each of those shortens
+// its long lease, so a node that misses the renewal takes the permit for held.
+func (s *Sim) turnPermit() {
+	if s.quiet || s.plan.quorum || s.plan.limits.held > 0 {
+		return
+	}
+	s.after(s.between(0, time.Second), s.turnPermit)
+	n := s.victim()
+	if n.proc == nil || n.proc.paused || n.proc.mode != contract.Serve {
+		return
+	}
+	holders := n.proc.shardOf(sleeperPool).admit.Table.Holders([]byte(sleeperPool), 2)
+	if len(holders) == 2 {
+		n.ask(request{op: protocol.OpKeep, key: sleeperPool, token: holders[1].Token, lease: 50 * time.Millisecond})
+		return
+	}
+	nonce := pick(s, "", sleeperPool+strconv.Itoa(len(s.requests)))
+	n.ask(request{op: protocol.OpAcquire, key: sleeperPool, nonce: nonce, share: 2, wait: protocol.NoQueue, lease: time.Hour})
+}
+
 // breakSleepers frees the sleepers' keys in a cluster that is at rest. It returns one that was still held.
 func (s *Sim) breakSleepers() (problem string) {
 	for _, n := range s.alive() {
-		for _, key := range s.sleepers {
+		for _, key := range append([]string{sleeperPool}, s.sleepers...) {
 			sh := n.proc.shardOf(key)
 			for _, h := range sh.admit.Table.Holders([]byte(key), 1) {
 				problem = key + " is held at " + address(n.id)

@@ -1,0 +1,88 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// permit takes one of the two permits of a semaphore.
+func (n *node) permit(nonce string, lease time.Duration) uint64 {
+	r := n.ask(request{op: protocol.OpAcquire, key: "pool", nonce: nonce, share: 2, lease: lease})
+	n.s.await(settleSoon, func() string { return when(r.answer == nil, "no permit is granted") })
+	return r.answer.token
+}
+
+// An absence leaves a node with an outdated table, which is merged when the node returns. The node grants nothing.
+type absence struct {
+	begin func(*world) (active *node)
+	end   func(*world)
+}
+
+const awayFor = 15 * time.Second
+
+var absences = map[string]absence{
+	"a standby is paused while the active node restarts": {
+		begin: func(w *world) *node {
+			w.nodes[2].proc.pause(awayFor)
+			return w.nodes[0]
+		},
+		end: func(w *world) {
+			w.nodes[0].proc.stop()
+			w.run(2 * time.Second)
+			w.nodes[0].start()
+		},
+	},
+	"a standby is cut off and takes over": {
+		begin: func(w *world) *node {
+			w.split(2, 0)
+			w.split(2, 1)
+			return w.nodes[0]
+		},
+		end: (*world).healAll,
+	},
+	"the first node is paused": {
+		begin: func(w *world) *node {
+			w.nodes[0].proc.pause(awayFor)
+			return w.nodes[1]
+		},
+		end: func(*world) {},
+	},
+}
+
+// The absent node takes a permit for held, although its lease has ended and another client has got it.
+func TestDeadPermitEvictsNobody(t *testing.T) {
+	for name, away := range absences {
+		for _, nonce := range []string{"", "dead"} {
+			for _, sync := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s, nonce %q, sync %t", name, nonce, sync), func(t *testing.T) {
+					w := startCluster(t, 1, 3, func(p *plan) { p.sync, p.failback = sync, time.Second })
+					oldest := w.nodes[0].permit("oldest", time.Hour)
+					w.run(5 * time.Second)
+					dead := w.nodes[0].permit(nonce, time.Hour)
+					w.run(heartbeat)
+					active := away.begin(w)
+					w.run(3 * time.Second)
+					active.keep("pool", dead, time.Second)
+					newest := active.permit("newest", time.Hour)
+					away.end(w)
+					w.run(awayFor)
+					w.roles(0)
+					var holders []uint64
+					for _, h := range w.nodes[0].proc.shardOf("pool").admit.Table.Holders([]byte("pool"), 3) {
+						holders = append(holders, h.Token)
+					}
+					if want := []uint64{oldest, newest}; !slices.Equal(holders, want) {
+						t.Errorf("the holders are %v, want %v", holders, want)
+					}
+					if w.nodes[0].status().Conflicts == 0 {
+						t.Error("no merge has met the dead permit")
+					}
+				})
+			}
+		}
+	}
+}
