@@ -3,7 +3,6 @@ package locktable
 import (
 	"bytes"
 	"cmp"
-	"math"
 	"slices"
 	"time"
 )
@@ -204,62 +203,6 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 func (s *Shard) endByMerge(g *grant) {
 	s.stats.Ended[EndedByMerge]++
 	s.applyAndRecord(new(s.endChange(bytes.Clone(s.keyOfGrant(g)), g.token, EndedByMerge, nil)))
-}
-
-// mergeShares decides between the holders of a key on both sides. In the order of their
-// tokens, greatest first, each stays that fits beside those that stay already. It reports
-// whether one of them does not.
-func (s *Shard) mergeShares(theirs []Change) (lost bool) {
-	all, ours := slices.Clone(theirs), []*grant(nil)
-	if lock := s.peek(theirs[0].Key); lock != nil {
-		ours = slices.Collect(s.grants(lock))
-	}
-	for _, g := range ours {
-		if s.ends(g) > s.standbySince {
-			all = append(all, s.grantChange(g, s.now))
-		}
-	}
-	slices.SortFunc(all, func(a, b Change) int {
-		return cmp.Or(cmp.Compare(b.Token, a.Token), recordFirst(a, b), cmp.Compare(b.Lease, a.Lease))
-	})
-	var stay []Change
-	tokens, nonces, limit := map[uint64]bool{}, map[Nonce]bool{}, uint16(math.MaxUint16)
-	for _, c := range all {
-		switch n := len(stay); {
-		case tokens[c.Token], nonces[c.Nonce]: // both sides know it, or granted the same request
-		case n > 0 && n >= int(min(limit, c.Share)):
-			if lost = true; !slices.ContainsFunc(ours, func(g *grant) bool { return g.token == c.Token }) {
-				s.reportLost(&c)
-			}
-		default:
-			stay, limit = append(stay, c), min(limit, c.Share)
-			tokens[c.Token], nonces[c.Nonce] = true, !c.Nonce.none()
-		}
-	}
-	adopted := len(stay)
-	for _, g := range ours {
-		if tokens[g.token] {
-			adopted--
-		} else {
-			s.endByMerge(g)
-		}
-	}
-	s.stats.Granted[Adopted] += uint64(adopted)
-	for _, c := range stay {
-		c.Key = theirs[0].Key // a freed key takes its own with it
-		s.applyAndRecord(&c)
-	}
-	return lost
-}
-
-func recordFirst(a, b Change) int {
-	switch {
-	case a.Record == b.Record:
-		return 0
-	case a.Record:
-		return -1
-	}
-	return 1
 }
 
 // mergeQueue merges the waiters of the other side into the queue of their key.

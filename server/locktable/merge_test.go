@@ -257,6 +257,18 @@ func TestWhatAMergeKeepsAndCounts(t *testing.T) {
 			our: Acquire{Share: 2}, theirs: []Change{theirGrant(8, "", 2), theirGrant(9, "", 2)},
 			holders: []uint64{8, 9}, lost: 1, adopted: 2, ended: 1,
 		},
+		"they have the greatest share, and an older one than ours": {
+			our: Acquire{Share: 2}, theirs: []Change{theirGrant(1, "", 2), theirGrant(9, "", 2)},
+			holders: []uint64{1, 9}, lost: 1, adopted: 2, ended: 1,
+		},
+		"we have the greatest share, and an older one than theirs": {
+			our: Acquire{Share: 2},
+			before: func(x *table) {
+				x.take(Acquire{Session: 1, Key: []byte("third")})
+				x.take(Acquire{Session: 2, Share: 2})
+			},
+			theirs: []Change{theirGrant(3, "", 2)}, holders: []uint64{2, 4}, lost: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newTable(t)

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
@@ -22,7 +23,8 @@ type Snapshot struct {
 	// For a merge: the table stood still at `at`, and all nodes had the changes before `since`.
 	merge     bool
 	at, since Time
-	partial   bool // the reader still has them
+	partial   bool                // the reader still has them
+	changed   map[*lockState]bool // see hasChanged; only for keys with several holders
 
 	locks, furtherGrants, waiters slab.Cursor
 
@@ -42,14 +44,15 @@ func (s *Shard) Snapshot() *Snapshot {
 
 // SnapshotForMerge starts a snapshot for an active node that has other changes; see [Shard.Merge]. All nodes
 // have had every change made before `since`. The snapshot has the requests that clients ended since then, the
-// grants that were made or renewed, and all waiters. With `all` it has the older grants too, for a reader that
-// may have lost them in a restart.
+// holders of each key that was granted or renewed, and all waiters. With `all` it has the older grants too, for a
+// reader that may have lost them in a restart.
 //
 // The shard is a standby and does not change meanwhile. Leases and the ages of waiters are as of the time `at`.
 func (s *Shard) SnapshotForMerge(at, since Time, all bool) *Snapshot {
 	n := s.Snapshot()
 	n.merge, n.partial = true, !all
 	n.at, n.since = at, since
+	n.changed = map[*lockState]bool{}
 	return n
 }
 
@@ -102,8 +105,7 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	if g.token == 0 {
 		return rows
 	}
-	unchanged := second(s.now)-g.updatedAt > second(s.now)-second(n.since)
-	if (n.merge && s.ends(g) <= at) || (n.partial && unchanged) {
+	if (n.merge && s.ends(g) <= at) || (n.partial && !n.hasChanged(s, s.lockOf(g))) {
 		return rows
 	}
 	rows = append(rows, s.grantChange(g, at))
@@ -114,6 +116,21 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 		rows = append(rows, s.softBreakChange(g))
 	}
 	return rows
+}
+
+// hasChanged reports whether a grant of the key was made or renewed lately. The reader then needs all holders of the key:
+// it could not tell a holder that is left out from one whose lease has ended here (see mergeShares).
+func (n *Snapshot) hasChanged(s *Shard, lock *lockState) bool {
+	isRecent := func(g *grant) bool { return second(s.now)-g.updatedAt <= second(s.now)-second(n.since) }
+	if lock.limit == 0 || lock.queue == 0 {
+		return isRecent(&lock.first)
+	}
+	changed, known := n.changed[lock]
+	if !known {
+		changed = slices.ContainsFunc(slices.Collect(s.grants(lock)), isRecent)
+		n.changed[lock] = changed
+	}
+	return changed
 }
 
 // grantChange returns the row of a grant, with what was left of its lease at that time.

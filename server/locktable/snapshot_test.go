@@ -44,3 +44,17 @@ func TestASnapshotForAMergeHasOldGrantsOnlyOnRequest(t *testing.T) {
 		t.Errorf("the rows are %+v", rows)
 	}
 }
+
+func TestASnapshotForAMergeHasAllHoldersOfAChangedKey(t *testing.T) {
+	x := newTable(t)
+	take := func(key string) { x.take(Acquire{Session: 1, Key: []byte(key), Share: 2, Lease: time.Hour}) }
+	take("unchanged")
+	take("unchanged")
+	take("changed")
+	x.pass(5 * sec)
+	take("changed")
+	rows, _ := x.SnapshotForMerge(x.at(), Time(3*sec), false).Next(x.at(), 10, nil)
+	if len(rows) != 3 || rows[1].Token != 3 || rows[2].Token != 4 {
+		t.Errorf("the rows are %+v", rows)
+	}
+}

@@ -25,7 +25,7 @@
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
-//   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks that nobody renews
+//   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks and permits that nobody renews
 //   - confirmed.go: what a new active node must have in sync mode
 //   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
 //   - partition.go: what must hold in addition where nothing fails but links

@@ -58,7 +58,11 @@ const (
 	// A merge never has the old grants, or always has them.
 	partialOffer mutant = "partial-offer"
 	fullOffer    mutant = "full-offer"
-	// A restarted node never learns that its table has them.
+	// It has only the changed holders of a key.
+	holdersLeftOut mutant = "holders-left-out"
+	// The permits with the greatest tokens stay, whichever side has them.
+	greatestPermitsStay mutant = "greatest-permits-stay"
+	// A restarted node never learns that its table has the old grants.
 	descentNotShared mutant = "descent-not-shared"
 	// An active node replaces the table of a standby that has other changes.
 	standbyNotMerged mutant = "standby-not-merged"
@@ -98,6 +102,7 @@ type edit struct{ file, old, new string }
 // scriptedFor names the test that notices a patch, where random runs would need hundreds of seeds.
 var scriptedFor = map[mutant]string{
 	servesBeforeMerge: "TestStandbyOfTheLoser",
+	holdersLeftOut:    "TestDeadPermitEvictsNobody",
 	fullOffer:         "TestOldCopiesChangeNothing",
 	descentNotShared:  "TestOldTableBringsNothingBack",
 	donorGivenUp:      "TestSlowDonorTakesOver",
@@ -128,6 +133,16 @@ var patches = map[mutant]patch{
 		{"cluster/offer.go",
 			`g.with.needsAllGrants()`,
 			`g.with.needsAllGrants() || mutated`},
+	}},
+	holdersLeftOut: {"priority", []edit{
+		{"locktable/snapshot.go",
+			`!n.hasChanged(s, s.lockOf(g))`,
+			`(!n.hasChanged(s, s.lockOf(g)) || mutated && g.updatedAt < second(n.since))`},
+	}},
+	greatestPermitsStay: {"priority", []edit{
+		{"locktable/mergeshares.go",
+			`first[c.Token] = true`,
+			`first[c.Token] = !mutated`},
 	}},
 	descentNotShared: {"priority", []edit{
 		{"cluster/common.go",

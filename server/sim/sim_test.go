@@ -187,6 +187,7 @@ var focus = map[mutant]Options{
 	exitForgotten:       {Faults: []string{"exit", "crash"}},
 	untieNotReplicated:  {Faults: []string{"exit"}},
 	partialOffer:        {Faults: []string{"late-network"}},
+	greatestPermitsStay: {Faults: []string{"isolate"}},
 	standbyNotMerged:    {Faults: []string{"late-network", "pause"}},
 	silenceForgotten:    {Faults: []string{"short-stalls"}, Nodes: 3},
 	absenceExtends:      {Faults: []string{"absence"}, Nodes: 3},
@@ -225,7 +226,7 @@ var harm = map[mutant]string{
 	maxHoldIgnored:      "beyond max-hold",
 	waitersAreOneRow:    "has restored another table",
 
-	partialOffer: droppedCopy, standbyNotMerged: droppedCopy,
+	partialOffer: droppedCopy, standbyNotMerged: droppedCopy, greatestPermitsStay: droppedCopy,
 	silenceForgotten: "no node has served",
 	absenceExtends:   lateLease, staleTail: lateLease,
 }

@@ -58,7 +58,7 @@ func (h *History) follow(o hold) (hold, *Finding) {
 }
 
 // displaced returns when a merge may drop a share. The paused node brings back shares that have ended meanwhile, and
-// only those with the greatest tokens stay (SPEC.md 12.6).
+// a cluster may keep only those with the greatest tokens (SPEC.md 12.6).
 func (h *History) displaced(grant *Call) time.Duration {
 	for _, f := range h.Faults {
 		if !h.Quorum && grant.Share > 0 && f.Resumed != 0 && grant.Sent <= f.After {
