@@ -17,7 +17,7 @@
 //   - stop.go, failback.go: the handoff at a stop, and to a node of higher priority
 //   - handoffrequest.go: the handoff that an operator asks for
 //   - splitbrain.go, fetch.go, offer.go, merge.go: the merge of two tables (priority-failover.md 7)
-//   - common.go: whether a merge needs all grants, or only the latest changes
+//   - common.go, shared.go: whether a merge needs all grants, or which of the latest changes
 //   - included.go: which standbys have changes that this node lacks
 //   - standbys.go: which standbys are sent changes (priority-failover.md 8)
 //   - insync.go: which standbys must have applied a change before it is

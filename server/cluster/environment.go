@@ -40,6 +40,10 @@ type actions interface {
 	Acknowledge(applied bool)
 	// NoteShared notes what all peers have of the table.
 	NoteShared(everywhere func(replication.Position) bool)
+	// NoteSharedWith notes what one peer has of the table, and reports whether that has grown. ForgetSharedWith is
+	// called for each new process of the peer.
+	NoteSharedWith(peer uint8, has func(replication.Position) bool) bool
+	ForgetSharedWith(peer uint8)
 
 	// Promote begins a term at the fork point, with the tokens after start. gap
 	// is how long clients could not renew their leases.
@@ -60,7 +64,7 @@ type actions interface {
 	// were merged and how many keys both nodes had granted. gap is as for Promote.
 	BeginMerge()
 	EndMerge(gap time.Duration) (rows, conflicts int)
-	// SendOffer sends an active node what has changed here since all nodes had the
+	// SendOffer sends an active node what has changed here since it had the
 	// same table, or with all the older grants too, through the peer via. It replaces
 	// an earlier offer. Follow and Promote end it.
 	SendOffer(via uint8, first Part, all bool)

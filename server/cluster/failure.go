@@ -70,7 +70,7 @@ type peer struct {
 	renewedFor uint64           // the incarnation without an epoch file that an epoch was taken for
 	failbacks  contract.Backoff // how often it has failed soon after this node gave it the role
 
-	descends, toldDescent bool // see common.go
+	hadTable, descends, toldDescent bool // see common.go
 
 	apartSince Time             // since when this active node has seen it with another table; 0: it does not
 	merged     bool             // it is diverged, and this node has merged its table
@@ -319,6 +319,7 @@ func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 		incarnation: incarnation, before: p.incarnation, began: m.now, reached: p.reached, linked: p.linked,
 		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks, failbacks: p.failbacks,
 	}
+	m.actions.ForgetSharedWith(p.id)
 	m.election.forgive(p.id)
 	m.election.failedDonors &^= bit(p.id)
 }

@@ -165,7 +165,7 @@ func (o *offer) next(most int, buf []byte) []byte {
 
 func (r *replica) SendOffer(via uint8, first Part, all bool) {
 	r.feeds.dropOffer()
-	at, since := r.merge.frozenAt, r.shared.until
+	at, since := r.merge.frozenAt, r.offerSince(first.To, all)
 	src := replication.NewSource(r.table.Shards(), r.table.With, nil, r.table.Now,
 		func(s *locktable.Shard) *locktable.Snapshot { return s.SnapshotForMerge(at, since, all) })
 	f := &r.feeds.each[via]

@@ -130,6 +130,7 @@ func (m *Member) addPeer(id uint8, rank int) *peer {
 	p := &peer{id: id, rank: rank, silentSince: m.now}
 	m.peers = append(m.peers, p)
 	m.byID[id] = p
+	m.actions.ForgetSharedWith(id)
 	return p
 }
 
@@ -174,7 +175,7 @@ func (m *Member) LastLook() Time { return m.now }
 func (m *Member) Tick(now Time) {
 	m.advanceClock(now)
 	m.step()
-	m.actions.NoteShared(m.makeCommon)
+	m.noteShared()
 }
 
 // Stop makes the node hand off its role; Environment.Done follows.

@@ -8,33 +8,6 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// shared is what the peers have of this table: every change before the time
-// until.
-type shared struct {
-	until locktable.Time
-	next  replication.Position // the table had this position at the time at; when all peers have it, until is moved there
-	at    locktable.Time
-}
-
-// underWay is how long after it has read the clock a request may still change the
-// table.
-const underWay = time.Second
-
-// longAgo is older than anything in a table.
-const longAgo = 10 * 365 * 24 * time.Hour
-
-// NoteShared lets the table forget the finished requests that every peer knows of.
-func (r *replica) NoteShared(everywhere func(replication.Position) bool) {
-	h, at := &r.shared, r.Position()
-	if !r.diverged && everywhere(h.next) {
-		h.until = h.at
-		r.each(func(s *locktable.Shard) { s.Shared(r.table.Now(), h.until) })
-	} else if at.Term == h.next.Term {
-		return
-	}
-	h.next, h.at = at, r.table.Now()-locktable.Time(underWay)
-}
-
 // merge is what came of another active node's table so far.
 type merge struct {
 	rows      int

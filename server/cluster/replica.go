@@ -44,10 +44,10 @@ func newReplica(cfg *Config, env Environment, table Table) *replica {
 		receiver: replication.NewReceiver(replication.Position{}), from: -1,
 	}
 	r.applyChange = func(s *locktable.Shard) { s.Apply(table.Now(), r.change) }
-	r.shared.until = table.Now() - locktable.Time(longAgo)
+	r.shared.all = r.noProgress()
 	r.each(func(s *locktable.Shard) {
 		s.Follow(table.Now())
-		s.Shared(table.Now(), r.shared.until)
+		s.Shared(table.Now(), r.shared.all.until)
 	})
 	return r
 }
@@ -201,7 +201,7 @@ func (s sink) Stage() {
 	for i := range s.staged {
 		s.staged[i] = s.table.NewShard(i)
 		s.staged[i].Follow(s.table.Now())
-		s.staged[i].Shared(s.table.Now(), s.shared.until)
+		s.staged[i].Shared(s.table.Now(), s.shared.all.until)
 	}
 }
 
@@ -223,6 +223,7 @@ func (s sink) Install() {
 		s.table.With(i, func(sh *locktable.Shard) { sh.Install(staged, s.table.Now()) })
 	}
 	s.staged = nil
+	s.forgetSharedExcept(s.from)
 	s.log, s.diverged = nil, false // apply begins a new log
 	for id := range s.feeds.each {
 		s.feeds.stop(uint8(id)) // their rows are of the old table

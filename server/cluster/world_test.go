@@ -237,6 +237,12 @@ func (n *node) Kick(uint8)                                            {}
 func (n *node) NoteShared(everywhere func(replication.Position) bool) { everywhere(n.position) }
 func (n *node) Follow(peer uint8, stream uint64)                      { n.from, n.stream = int(peer), stream }
 
+func (n *node) NoteSharedWith(_ uint8, has func(replication.Position) bool) bool {
+	return has(n.position)
+}
+
+func (n *node) ForgetSharedWith(uint8) {}
+
 func (n *node) Feed(peer uint8, stream uint64, from replication.Position) {
 	n.show("feed", "feed %d from %v on", peer, from)
 	n.feeds[int(peer)] = stream

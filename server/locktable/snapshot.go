@@ -20,7 +20,7 @@ type Snapshot struct {
 	store   *store
 	started bool
 
-	// For a merge: the table stood still at `at`, and all nodes had the changes before `since`.
+	// For a merge: the table stood still at `at`, and the reader had the changes before `since`.
 	merge     bool
 	at, since Time
 	partial   bool                // the reader still has them
@@ -42,8 +42,8 @@ func (s *Shard) Snapshot() *Snapshot {
 	}
 }
 
-// SnapshotForMerge starts a snapshot for an active node that has other changes; see [Shard.Merge]. All nodes
-// have had every change made before `since`. The snapshot has the requests that clients ended since then, the
+// SnapshotForMerge starts a snapshot for an active node that has other changes; see [Shard.Merge]. That node
+// has had every change made before `since`. The snapshot has the requests that clients ended since then, the
 // holders of each key that was granted or renewed, and all waiters. With `all` it has the older grants too, for a
 // reader that may have lost them in a restart.
 //

@@ -64,6 +64,13 @@ const (
 	greatestPermitsStay mutant = "greatest-permits-stay"
 	// A restarted node never learns that its table has the old grants.
 	descentNotShared mutant = "descent-not-shared"
+	// An offer has the changes since all nodes had the same table, or all grants if there was no such table.
+	offerSinceCommon mutant = "offer-since-common"
+	offerNeedsCommon mutant = "offer-needs-common"
+	// What a peer had before its restart still counts.
+	restartKeepsProgress mutant = "restart-keeps-progress"
+	// What a peer had of the table before a snapshot replaced it still counts.
+	snapshotKeepsProgress mutant = "snapshot-keeps-progress"
 	// An active node replaces the table of a standby that has other changes.
 	standbyNotMerged mutant = "standby-not-merged"
 	// A node serves once before it merges the table of such a standby.
@@ -109,6 +116,11 @@ var scriptedFor = map[mutant]string{
 	failbackUndamped:  "TestFirstNodeKeepsStalling",
 	takeoverUndamped:  "TestNeedlessTakeovers",
 
+	offerSinceCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
+	offerNeedsCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
+	restartKeepsProgress:  "TestRestartedReceiverGetsAllThatItLacks",
+	snapshotKeepsProgress: "TestOfferHasAReleaseFromASnapshot",
+
 	ownVolumeRefuses:    "TestActiveNodeWithAFullDiskRefusesNothing",
 	snapshotNeverUrgent: "TestBurstsOfRenewals",
 	absentVolumeCounts:  "TestVolumeThatStoresNothingDoesNotCount",
@@ -126,8 +138,8 @@ var scriptedFor = map[mutant]string{
 var patches = map[mutant]patch{
 	partialOffer: {"priority", []edit{
 		{"cluster/common.go",
-			`return !p.descends || p.reached != live`,
-			`return (!p.descends || p.reached != live) && !mutated`},
+			`return (!p.hadTable && !p.descends) || p.reached != live`,
+			`return ((!p.hadTable && !p.descends) || p.reached != live) && !mutated`},
 	}},
 	fullOffer: {"priority", []edit{
 		{"cluster/offer.go",
@@ -148,6 +160,26 @@ var patches = map[mutant]patch{
 		{"cluster/common.go",
 			`&& sameTable {`,
 			`&& sameTable && !mutated {`},
+	}},
+	offerSinceCommon: {"priority", []edit{
+		{"cluster/shared.go",
+			`if all {`,
+			`if all || mutated {`},
+	}},
+	offerNeedsCommon: {"priority", []edit{
+		{"cluster/common.go",
+			`p.hadTable = true`,
+			`p.hadTable = !mutated`},
+	}},
+	restartKeepsProgress: {"priority", []edit{
+		{"cluster/failure.go",
+			`m.actions.ForgetSharedWith(p.id)`,
+			`if !mutated { m.actions.ForgetSharedWith(p.id) }`},
+	}},
+	snapshotKeepsProgress: {"priority", []edit{
+		{"cluster/replica.go",
+			`s.forgetSharedExcept(s.from)`,
+			`if !mutated { s.forgetSharedExcept(s.from) }`},
 	}},
 	standbyNotMerged: {"priority", []edit{
 		{"cluster/included.go",

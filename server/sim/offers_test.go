@@ -1,0 +1,113 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// pastKeys are enough for an offer of several parts, whether they are held or released.
+const pastKeys = 1000
+
+// makePast takes many locks, and releases half of them.
+func (n *node) makePast() {
+	for i := range 2 * pastKeys {
+		key := fmt.Sprint("past", i)
+		if token := n.hold(key); i%2 == 0 {
+			n.release(key, token)
+		}
+	}
+}
+
+// hiccup pauses the first node until the second has taken over and has granted a key. It returns the number of parts in
+// the offer that follows.
+func (w *world) hiccup(key string) int {
+	before := w.parts[1]
+	w.nodes[0].proc.pause(2 * time.Second)
+	w.run(1800 * time.Millisecond)
+	w.nodes[1].hold(key)
+	w.run(2 * time.Minute) // or the first node would count as one that keeps stalling
+	if w.serving() != w.nodes[0] || !strings.Contains(w.nodes[0].table(), key) {
+		w.t.Errorf("the first node does not serve with the lock %s", key)
+	}
+	return w.parts[1] - before
+}
+
+func TestOfferHasOnlyWhatItsReceiverMissed(t *testing.T) {
+	for name, leave := range map[string]func(w *world, last *node){
+		"has died":  func(_ *world, last *node) { last.kill() },
+		"is silent": func(_ *world, last *node) { last.proc.pause(forever) },
+		"was never seen by these processes": func(w *world, last *node) {
+			for _, n := range w.nodes {
+				n.kill()
+			}
+			for _, n := range w.nodes[:last.id] {
+				n.start()
+			}
+		},
+	} {
+		for _, nodes := range []int{3, 5} {
+			t.Run(fmt.Sprintf("the last of %d nodes %s", nodes, name), func(t *testing.T) {
+				t.Parallel()
+				w := startCluster(t, 1, nodes)
+				leave(w, w.nodes[nodes-1])
+				w.run(5 * time.Second)
+				w.nodes[0].makePast()
+				w.run(5 * time.Second)
+				for _, key := range []string{"first", "second"} {
+					if parts := w.hiccup(key); parts != 1 {
+						t.Errorf("the %s offer has %d parts", key, parts)
+					}
+				}
+			})
+		}
+	}
+}
+
+// The first node restarts, and gets an old table from a node that was away. What its last process had counts for nothing.
+func TestRestartedReceiverGetsAllThatItLacks(t *testing.T) {
+	w := startCluster(t, 1, 3, func(p *plan) { p.failback = time.Second })
+	first := w.nodes[0]
+	released := first.hold("released")
+	w.run(5 * time.Second)
+	w.split(2, 0)
+	w.split(2, 1)
+	first.release("released", released)
+	first.hold("held")
+	w.run(5 * time.Second)
+	first.kill()
+	w.split(0, 1)
+	w.heal(0, 2)
+	first.start()
+	w.run(8 * time.Second)
+	w.heal(0, 1)
+	w.run(5 * time.Second)
+	w.heal(1, 2)
+	w.run(5 * time.Second)
+	w.wantHeld("held")
+}
+
+// A standby gets an old release in a snapshot, after the first node last had its table.
+func TestOfferHasAReleaseFromASnapshot(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	token := w.nodes[0].hold("released")
+	w.run(5 * time.Second)
+	w.split(2, 0)
+	w.split(2, 1)
+	w.run(3 * time.Second)
+	w.nodes[2].release("released", token)
+	w.nodes[0].hold("held") // so the standby can't continue from the fork point
+	w.run(5 * time.Second)
+	w.split(0, 1)
+	w.heal(1, 2)
+	w.until("the standby has the release", func() bool { return !strings.Contains(w.nodes[1].table(), "released") })
+	if w.nodes[1].proc.active() {
+		t.Fatal("the standby has taken over instead")
+	}
+	w.nodes[2].kill()
+	w.run(3 * time.Second)
+	w.heal(0, 1)
+	w.run(5 * time.Second)
+	w.wantHeld("held")
+}
