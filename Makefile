@@ -29,7 +29,7 @@
 #   make vulnerabilities   govulncheck on all Go modules; it needs the internet
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make java-versions     the Java client, built and tested with its oldest and newest JDK
-#   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
+#   make sim          the simulator, without and with a quorum, and its long runs: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
 #                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout);
 #                     CLUSTERS=holders runs only the faults of a holder's own process
@@ -148,6 +148,7 @@ run: build ## start a node to try by hand
 sim:
 	cd server && $(GO) run ./sim/cmd/stile-sim -mode priority -seed $(SEED) -runs $(RUNS)
 	cd server && $(GO) run ./sim/cmd/stile-sim -mode quorum -seed $(SEED) -runs $(RUNS)
+	cd server && $(GO) test ./sim -timeout 1h -run LongRuns -seed $(SEED) -runs $(RUNS)
 
 failover-report: build
 	$(GO) run ./tools/cmd/stile-failover -stiled bin/stiled

@@ -223,7 +223,13 @@ func (c *client) act() {
 	c.begin(key)
 }
 
-func (s *Sim) drawKey() string { return "k" + strconv.Itoa(s.rng.IntN(s.plan.keys)) }
+func (s *Sim) drawKey() string {
+	oldest := 0
+	if s.plan.newKeyEvery > 0 {
+		oldest = int(s.now / s.plan.newKeyEvery)
+	}
+	return "k" + strconv.Itoa(oldest+s.rng.IntN(s.plan.keys))
+}
 
 // drawShare draws how many may hold the key together with a client. Every other key is only
 // locked.

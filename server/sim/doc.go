@@ -32,5 +32,6 @@
 //   - settle.go: what must hold in the end
 //   - mutant.go: rules broken on purpose, to prove that the checks notice
 //
-// The tests of this package also lead the same cluster through chosen faults: see world_test.go.
+// The tests of this package also lead the same cluster through chosen faults: see world_test.go. The long runs
+// without faults are in longrun_test.go.
 package sim

@@ -15,7 +15,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	runs      = flag.Int("runs", 100, "how many seeds TestSimulation runs; the other two run a quarter, and at least 100")
+	runs      = flag.Int("runs", 100, "how many seeds TestSimulation runs; the other two run a quarter, and at least 100; it also extends the long runs")
 	trace     = flag.Bool("trace", false, "print all that happens in the tests that follow a script")
 )
 
