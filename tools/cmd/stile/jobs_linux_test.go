@@ -442,7 +442,7 @@ func controlCRows() map[string]row {
 		},
 		"Ctrl+C/leftover-in-another-group": {
 			flags: "--leftover wait", job: "echo $$ >command.pid; timeout 1h sh work leftover &", where: atAnyPrompt, caller: goesOn,
-			how: steps{ended("command"), afterASearch, controlC}, gone: "leftover", status: 130, last: steps{callerStops},
+			how: steps{reaped("command"), afterASearch, controlC}, gone: "leftover", status: 130, last: steps{callerStops},
 		},
 		"Ctrl+C/spares-what-was-left": {
 			flags: "--leftover leave", job: "env --default-signal=INT sh work leftover &", where: []place{terminal, redirected}, caller: "%s; sh work later",
@@ -507,12 +507,12 @@ func controlZRows() map[string]row {
 		},
 		// top handles the key, and then stops only itself.
 		"Ctrl+Z/handled": {
-			job: "trap 'kill -STOP $$' TSTP; echo $$ >top.pid; until read -r line; do :; done", where: []place{terminal},
+			command: "bash job", job: "trap 'kill -STOP $$' TSTP; echo $$ >top.pid; until read -rt 0.05 line; do :; done", where: []place{terminal},
 			how: steps{controlZ, suspended("top"), fg, resumed("top"), press("q\n")}, gone: "top",
 		},
 		"Ctrl+Z/leftover": {
 			flags: "--leftover wait", job: "echo $$ >command.pid; sh work leftover &", where: atAnyPrompt,
-			how:  steps{ended("command"), afterASearch, controlZ, suspended("leftover"), fg, resumed("leftover"), send("leftover", syscall.SIGTERM)},
+			how:  steps{reaped("command"), afterASearch, controlZ, suspended("leftover"), fg, resumed("leftover"), send("leftover", syscall.SIGTERM)},
 			gone: "leftover",
 		},
 		// A job in the background is stopped when it asks for input.

@@ -331,6 +331,11 @@ func ended(names string) step {
 	}
 }
 
+// reaped waits until the parent of a process knows that it has ended.
+func reaped(name string) step {
+	return func(s *scene) { s.await(name+" is reaped", func() bool { return syscall.Kill(s.pid(name), 0) != nil }) }
+}
+
 func suspended(name string) step {
 	return func(s *scene) { s.await(name+" is suspended", func() bool { return stopped(s.pid(name)) }) }
 }

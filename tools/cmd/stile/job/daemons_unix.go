@@ -28,7 +28,11 @@ func (m *members) findDaemons() {
 
 // hasDaemon reports whether the latest search has found a daemon, other than the guard of an inner stile.
 func (m *members) hasDaemon() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(m.known)), func(p process) bool { return m.daemons[p.session] && !p.zombie && !p.isGuard })
+	return m.knows(func(p process) bool { return m.daemons[p.session] && !p.zombie && !p.isGuard })
+}
+
+func (m *members) knows(matches func(process) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(m.known)), matches)
 }
 
 // sessionsOfJob returns the sessions among the known processes that belong to the job.
@@ -51,15 +55,7 @@ func (m *members) sessionsOfJob() map[int]bool {
 // An inner stile doesn't count, because it adopts the daemons of its own job.
 func (m *members) hasParentInJob(child process, sessions map[int]bool) bool {
 	parent, lives := m.known[child.parent]
-	if !lives || !sessions[parent.session] {
-		return false
-	}
-	for _, p := range m.known {
-		if p.parent == parent.pid && p.isGuard {
-			return false
-		}
-	}
-	return true
+	return lives && sessions[parent.session] && !m.knows(func(p process) bool { return p.parent == parent.pid && p.isGuard })
 }
 
 // pin keeps the sessions in the job for good that were in it at or after a time, and returns all pinned ones.

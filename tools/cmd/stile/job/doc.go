@@ -18,15 +18,14 @@
 //
 // On other systems than these two, the job is the command's process group.
 //
-// On a Linux terminal the command stays in the caller's process group, as under flock(1).
-// The job's processes in that group are signalled one by one, and a witness tells Run which
-// signals the whole group has received already. Everywhere else the command gets its own
-// group, which is safer: a signal reaches all of a group at once, and the group identifies
-// orphans without the process table. Run then hands the terminal to that group, if there
-// is one. That includes a Linux without /bin/sh or without its own /proc, and a stile that
-// leads its session or has inherited a child in the caller's group.
+// The command gets a process group of its own: a signal reaches all of a group at once, the group
+// identifies orphans without the process table, and `kill 0` spares the caller. On a terminal, Run hands
+// the terminal to that group, and a witness tells Run which keys the group has received.
 //
-// Three mechanisms end the job, and only the first that acts sends SIGTERM:
+// On a Linux terminal, a command that needs the caller's group stays in it, see shareGroup. The job's
+// processes in that group are signalled one by one, except with what the whole group has received already.
+//
+// Three mechanisms end the job, and only the first that acts sends SIGTERM. The first two follow a schedule:
 //
 //   - Run passes signals on and follows the terminal's job control. When the
 //     lease is about to end it sends SIGTERM to the job, and SIGKILL before
@@ -50,11 +49,9 @@
 // # Processes that can be missed
 //
 // The guard lists the job's processes every second, and otherwise recognizes them by the
-// inherited variable. In these cases a process can keep running after the lock is released:
+// inherited variable. A process can keep running after the lock is released in the cases of
+// docs/command-line.md, and in these:
 //
-//   - If a signal ends a wrapper without passing through Run, the processes under the wrapper
-//     can look like a daemon. This happens if the wrapper had just started, or if the script
-//     goes on after the signal.
 //   - In a container without the capability SYS_PTRACE, Run can't see the pipes of other users.
 //     It then doesn't wait for a reader that su has left behind.
 //   - On macOS, Run can't see pipes at all, and gives all remaining processes one second before
@@ -65,6 +62,4 @@
 //     This happens only if the process has cleared its environment, is outside the command's own
 //     process group, and has lost its parent.
 //   - In the caller's group, Run misses the processes of other users if /proc hides them (hidepid).
-//   - On macOS, Run can miss a process whose environment is cleared or hidden. This happens only
-//     if the process is in another process group and its parent has exited.
 package job

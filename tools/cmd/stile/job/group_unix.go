@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -28,31 +29,22 @@ func needsCallersGroup(c Command) bool {
 // caller's other processes. That takes the process table, and the adoption of orphans.
 func (r *run) shareGroup(c Command) {
 	group := syscall.Getpgrp() // 0 if its leader is outside the PID namespace
-	if r.tty == nil || r.job.adopter == 0 || group == 0 || !needsCallersGroup(c) {
-		return
-	}
 	// A session's leader has no caller in its group, and its exit would send SIGHUP to the leftovers there.
 	session, err := unix.Getsid(0)
-	if err != nil || session == os.Getpid() {
+	if r.tty == nil || r.job.adopter == 0 || group == 0 || err != nil || session == os.Getpid() || !needsCallersGroup(c) {
 		return
 	}
-	_, err = readProcess(os.Getpid())
-	if err != nil {
-		return
-	}
+	_, untrusted := readProcess(os.Getpid())
 	table, err := processesOf(func(int) bool { return true })
-	if err != nil {
-		return
-	}
 	// The orphans of an inherited child, such as the tee of `stile lock … > >(tee log)`, would look like those of the job.
-	if slices.ContainsFunc(table, func(p process) bool { return p.parent == os.Getpid() && p.group == group }) {
+	hasChild := slices.ContainsFunc(table, func(p process) bool { return p.parent == os.Getpid() && p.group == group })
+	if untrusted != nil || err != nil || hasChild {
 		return
 	}
 	r.witness = startWitness(group, r.job.mark)
-	if r.witness == nil {
-		return
+	if r.witness != nil {
+		r.job.shared = group
 	}
-	r.job.shared = group
 }
 
 // sharesGroup reports whether the command was started in the caller's group.
@@ -75,11 +67,9 @@ func (r *run) receive(s syscall.Signal) {
 	if r.reachedGroup(s) {
 		return
 	}
-	switch {
-	case s != syscall.SIGINT:
-	case !r.sharesGroup() && r.tty.mine() && (r.callersWitness == nil || slices.Contains(r.callersWitness.news(), s)):
+	if s == syscall.SIGINT && r.callerGotControlC() {
 		r.out.Interrupted = true
-	default:
+	} else if s == syscall.SIGINT {
 		forgetInterrupt() // it came from kill(1), so the command's status counts
 	}
 	r.pass(s, wholeJob)
@@ -88,11 +78,38 @@ func (r *run) receive(s syscall.Signal) {
 	}
 }
 
-// catchUp handles the signals that have come so far. After a stop, the witness could not explain them any more.
-func (r *run) catchUp() {
-	r.followGroup()
-	for len(r.o.Signals) > 0 {
-		r.receive((<-r.o.Signals).(syscall.Signal))
+// callerGotControlC reports whether a SIGINT for this process came from the terminal, while the command has its own group.
+func (r *run) callerGotControlC() bool {
+	return !r.sharesGroup() && r.tty.mine() && (r.callersWitness == nil || slices.Contains(r.callersWitness.news(), syscall.SIGINT))
+}
+
+// sameSignal is the time within which two requests to stop count as one. timeout(1) signals both
+// its child and the child's group.
+const sameSignal = 100 * time.Millisecond
+
+// pass hands a signal on to the job.
+func (r *run) pass(s syscall.Signal, to reach) {
+	r.sentToGroup[s] = r.sentToGroup[s] || to == wholeJob
+	if !Ends(s) {
+		_ = r.job.signal(to, s) // only a signal that should end the job is worth a warning
+		return
+	}
+	isStop := s == syscall.SIGTERM || s == syscall.SIGINT
+	if isStop && time.Since(r.passedAt[s]) < sameSignal {
+		return
+	}
+	r.pinJob()
+	r.askedToStop = r.askedToStop || isStop
+	r.left.skipsDaemons = r.exited
+	if s == syscall.SIGTERM {
+		r.stop.take()
+		r.hadSIGTERM = true
+	}
+	err := r.job.ask(to, s)
+	r.passedAt[s] = time.Now()
+	if to == wholeJob && (err == syscall.EPERM || r.foreign()) {
+		name := unix.SignalName(s)
+		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- %s", name, strings.TrimPrefix(name, "SIG"), r.job.killArgs())
 	}
 }
 
@@ -117,14 +134,12 @@ func (r *run) reachedGroup(s syscall.Signal) bool {
 func (r *run) followGroup() {
 	for _, s := range r.witness.news() {
 		switch {
-		case !r.sharesGroup() && !r.isFromKeyboard(s):
-			continue
-		case s == syscall.SIGCONT: // see resume
+		case !r.sharesGroup() && !r.isFromKeyboard(s), s == syscall.SIGCONT: // for SIGCONT, see resume
 			continue
 		case s == syscall.SIGTSTP && r.exited:
 			r.stopWithJob(s)
 			continue
-		case s == syscall.SIGTSTP && (!r.sharesGroup() || !r.commandLeadsGroup()): // see stopped
+		case s == syscall.SIGTSTP && (!r.sharesGroup() || groupOf(r.child) != r.child): // see stopped; timeout(1) leaves the group
 			continue
 		case s == syscall.SIGINT && r.sharesGroup():
 			r.out.Interrupted = r.out.Interrupted || r.tty.mine()
@@ -142,12 +157,6 @@ func (r *run) followGroup() {
 func (r *run) isFromKeyboard(s syscall.Signal) bool {
 	hasKey := s == syscall.SIGINT || s == syscall.SIGQUIT || s == syscall.SIGTSTP
 	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s]
-}
-
-// commandLeadsGroup reports whether the command is in a group of its own. timeout(1) makes one.
-func (r *run) commandLeadsGroup() bool {
-	group, err := syscall.Getpgid(r.child)
-	return err == nil && group == r.child
 }
 
 // timedOut is the exit status of timeout(1) at its limit.
@@ -173,10 +182,6 @@ func (r *run) noteControlC(ws syscall.WaitStatus) {
 // group alive. The caller's group then gets the terminal, so that the keys still have an effect.
 func (r *run) dismissWitness() {
 	if r.job.witness == 0 || r.job.usesOwnGroup() {
-		return
-	}
-	r.job.search()
-	if r.job.usesOwnGroup() {
 		return
 	}
 	r.followGroup()

@@ -3,18 +3,12 @@
 package job
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os"
-	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
 )
 
 // The guard is the watchdog process. Run sends lines to its standard input, with
@@ -33,48 +27,38 @@ const guardActed = 3
 
 // guard is Run's handle of the watchdog.
 type guard struct {
-	pid  int // -1 when it has ended
-	in   *os.File
-	last string // the last line sent
-	ws   syscall.WaitStatus
-	// acted means that an earlier guard has sent a signal.
-	acted   bool
+	pid     int // -1 when it has ended
+	in      *os.File
+	last    string // the last line sent
+	acted   bool   // it has ended after it had sent a signal
 	release []byte // Options.Release
-	stop    *stopRight
-}
-
-func startGuard(release []byte, stop *stopRight) (*guard, error) {
-	g := &guard{release: release, stop: stop}
-	return g, g.start()
+	stop    stopRight
 }
 
 func (g *guard) start() error {
-	out, in, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	defer out.Close()
 	program, err := ownProgram()
 	if err != nil {
-		in.Close()
 		return err
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		in.Close()
 		return err
 	}
 	defer null.Close()
 	release, err := pipeWith(g.release)
 	if err != nil {
-		in.Close()
 		return err
 	}
 	defer release.Close()
+	out, in, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer out.Close()
 	pid, err := syscall.ForkExec(program, []string{os.Args[0], GuardArg}, &syscall.ProcAttr{
 		Dir:   "/",
 		Env:   append(os.Environ(), "GOMAXPROCS=1"),
-		Files: []uintptr{out.Fd(), null.Fd(), 2, releaseFD: release.Fd(), stopFD: uintptr(g.stop.ends[0]), uintptr(g.stop.ends[1])},
+		Files: []uintptr{out.Fd(), null.Fd(), 2, releaseFD: release.Fd(), stopFD: uintptr(g.stop[0]), uintptr(g.stop[1])},
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
@@ -90,15 +74,31 @@ func (g *guard) start() error {
 	return nil
 }
 
-// leaseEnds sends the schedule to the guard, and reports whether that succeeded.
-func (g *guard) leaseEnds(job *members, s schedule, grace time.Duration) bool {
-	now, clock := time.Now(), machineClock()
-	at := func(t time.Time) int64 { return int64((clock + t.Sub(now)).Round(time.Millisecond)) }
-	return g.tell(fmt.Sprintf("lease %d %d %d: %s", at(s.guard), at(s.kill), int64(grace), job.encode()))
+// releaseFD is the guard's end of a pipe with Options.Release. Other processes could read its
+// arguments or its environment, and its standard input takes only short lines.
+const releaseFD = 3
+
+// pipeWith returns a pipe that yields data. The writer ends when the reader has all data, or is closed.
+func pipeWith(data []byte) (*os.File, error) {
+	r, w, err := os.Pipe()
+	if err == nil {
+		go func() {
+			_, _ = w.Write(data) // fails only if the guard has died
+			_ = w.Close()
+		}()
+	}
+	return r, err
 }
 
-func (g *guard) ending(killAt time.Time) {
-	g.tell(fmt.Sprintf("ending %d\n", int64((machineClock() + time.Until(killAt)).Round(time.Millisecond))))
+// leaseEnds sends the schedule to the guard, and reports whether that succeeded.
+func (g *guard) leaseEnds(job *members, s schedule) bool {
+	return g.tell(fmt.Sprintf("lease %d %d %d: %s", onMachineClock(s.termAt), onMachineClock(s.killAt), s.grace, job.encode()))
+}
+
+func (g *guard) ending(killAt time.Time) { g.tell(fmt.Sprintf("ending %d\n", onMachineClock(killAt))) }
+
+func onMachineClock(t time.Time) int64 {
+	return machineTime().Add(time.Until(t)).Round(time.Millisecond).UnixNano()
 }
 
 func (g *guard) pin(sessions []int) {
@@ -126,191 +126,66 @@ func (g *guard) tell(line string) bool {
 // again replaces a guard that has ended.
 func (g *guard) again(ws syscall.WaitStatus) {
 	g.in.Close()
-	if ws.Exited() && ws.ExitStatus() == guardActed {
-		g.acted, g.pid = true, -1 // the job is gone
-		return
-	}
-	if g.start() != nil {
-		g.pid = -1
+	g.pid = -1
+	g.acted = ws.ExitStatus() == guardActed // then the job is gone
+	if !g.acted {
+		_ = g.start() // Run still ends the job
 	}
 }
 
 // finish ends the guard and reports whether it has sent a signal.
 func (g *guard) finish() bool {
-	if g.pid < 0 {
-		return g.acted
-	}
-	if !g.tell("done\n") {
-		// The guard would take the end of its input for the death of Run, and release the lock.
-		syscall.Kill(g.pid, syscall.SIGKILL)
-	}
-	g.in.Close()
-	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		pid, err := syscall.Wait4(g.pid, &g.ws, syscall.WNOHANG, nil)
-		if pid == g.pid || err != nil && err != syscall.EINTR {
-			g.pid = -1
-			return g.acted || g.ws.Exited() && g.ws.ExitStatus() == guardActed
-		}
+	if g.tell("done\n") {
+		pid := g.pid
+		late := time.AfterFunc(time.Second, func() { syscall.Kill(pid, syscall.SIGKILL) }) // it may be stopped
+		g.acted = awaitChild(pid).ExitStatus() == guardActed
+		late.Stop()
+		g.pid = -1
+		g.in.Close()
 	}
 	g.kill()
 	return g.acted
 }
 
+// kill comes before the guard's input is closed, which it would take for the death of Run, and release the lock.
 func (g *guard) kill() {
-	if g.pid < 0 {
-		return
-	}
-	syscall.Kill(g.pid, syscall.SIGKILL)
-	syscall.Wait4(g.pid, nil, 0, nil)
-	g.pid = -1
-	g.in.Close()
-}
-
-// Guard is the main function of the guard, see GuardArg.
-func Guard() { GuardWith(nil) }
-
-// GuardWith is Guard for a guard that also releases the lock.
-func GuardWith(release ReleaseFunc) {
-	// The guard must survive signals to the whole job.
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
-	os.Exit(guardJob(os.Stdin, logqueue.New(os.Stderr), &guardRelease{release: release}))
-}
-
-func guardJob(in io.Reader, stderr *logqueue.Queue, release *guardRelease) int {
-	lines := make(chan string)
-	go func() {
-		defer close(lines)
-		for s := bufio.NewScanner(in); s.Scan(); {
-			lines <- s.Text()
-		}
-	}()
-	var (
-		job                 = newMembers()
-		stop                = &stopRight{ends: [2]int{stopFD, stopFD + 1}}
-		started             bool
-		termAt, killAt, gce int64
-		ending, dead, acted bool
-	)
-	status := func() int {
-		if acted {
-			return guardActed
-		}
-		return 0
-	}
-	timer := time.NewTimer(time.Hour)
-	searches := time.NewTicker(time.Second) // each line resets the timer, and a short lease brings many
-	defer searches.Stop()
-	for {
-		// Wake up at least every second, because timers stop while the machine sleeps.
-		timer.Reset(time.Second)
-		if started {
-			now := int64(machineClock())
-			due := termAt
-			if ending {
-				due = killAt
-			}
-			wait := min(time.Duration(due-now), time.Second)
-			if dead || acted {
-				if job.running() {
-					wait = min(wait, pollEvery)
-				} else if dead && !job.running() { // one search can miss a process that forks and exits
-					release.after(job, stderr)
-					stderr.Flush()
-					return status()
-				} else if dead {
-					wait = 0
-				}
-			}
-			timer.Reset(max(wait, time.Millisecond))
-		}
-		select {
-		case line, more := <-lines:
-			var kind string
-			switch fmt.Sscan(line, &kind); {
-			case kind == "done" && !dead:
-				// Run waits for this status before it releases the lock, so stderr is not flushed. Run reports a loss itself.
-				return status()
-			case kind == "release":
-				fmt.Sscan(line, &kind, &release.run)
-				release.receive()
-			case kind == "lease" && !acted:
-				times, identity, _ := strings.Cut(line, ":")
-				fmt.Sscan(times, &kind, &termAt, &killAt, &gce)
-				release.leaseEnds = time.Duration(killAt)
-				started = started || job.decode(identity) == nil
-				ending = false // the lease was renewed for a command that could not be signalled
-			case kind == "pin":
-				var session int
-				_, _ = fmt.Sscan(line, &kind, &session) // Run has written the line
-				job.pinned[session] = true
-				delete(job.daemons, session)
-				delete(job.unrelated, session)
-			case kind == "ending" && !acted:
-				fmt.Sscan(line, &kind, &killAt)
-				ending = true
-			case !more && !started:
-				return status() // nothing was started
-			case !more:
-				lines, dead = nil, true
-				job.adopter = 0
-				if job.shared != 0 {
-					// A signal to the caller's group may have killed the job's wrappers together with Run.
-					job.pin(time.Now().Add(-2 * time.Second))
-				}
-				if !ending {
-					termAt = 0
-					killAt = min(killAt, int64(machineClock())+gce)
-				}
-			}
-		case <-timer.C:
-		case <-searches.C:
-			if started {
-				// If Run dies, only this search tells of an orphan that has cleared its environment.
-				job.findDaemons()
-			}
-		}
-		if !started {
-			continue
-		}
-		now := int64(machineClock())
-		if !ending && now >= termAt {
-			cause := "was killed while its command runs"
-			if !dead {
-				cause = "is not responding (was it stopped?) and its lease is about to end"
-			}
-			ending, acted = true, true
-			job.pinPresent()
-			if stop.take() {
-				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: sending SIGTERM to the command\n", cause)
-				_ = job.ask(wholeJob, syscall.SIGTERM) // a job of another user is reported below
-			} else {
-				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: the command has had SIGTERM, and SIGKILL follows\n", cause)
-			}
-			if job.foreign() {
-				acted = false
-				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it keeps running WITHOUT the lock when the lease has ended. To end it: sudo kill -- %s\n", job.killArgs())
-			}
-			job.signal(syscall.SIGCONT)
-		}
-		if ending && now >= killAt {
-			job.pinPresent()
-			if job.kill() == nil {
-				acted = acted || dead
-			}
-			if dead {
-				release.after(job, stderr)
-				stderr.Flush()
-				return status()
-			}
-			killAt = now + int64(time.Second) // repeat it for processes that were forked meanwhile
-		}
+	if g.pid >= 0 {
+		syscall.Kill(g.pid, syscall.SIGKILL)
+		awaitChild(g.pid)
+		g.pid = -1
+		g.in.Close()
 	}
 }
 
-func clock(which int32) time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(which, &ts); err != nil {
-		panic(err) // every system has it
+// stopRight is the right to send the job its one SIGTERM. Many programs take a second one as the
+// order to stop at once. Run and the guard share a pair of sockets with one byte in it, and whoever
+// reads that byte sends the signal. If both processes die first, the kernel sends it, see signalAtClose.
+type stopRight [2]int
+
+// stopFD is the guard's descriptor of the first socket. The second one follows.
+const stopFD = releaseFD + 1
+
+func newStopRight() (stopRight, error) {
+	ends, err := socketPair()
+	if err == nil {
+		_, err = syscall.Write(ends[1], []byte{0})
 	}
-	return time.Duration(ts.Nano())
+	return ends, err
+}
+
+// take reports whether the caller is the first, and so has to send SIGTERM.
+func (s stopRight) take() bool {
+	for _, fd := range s {
+		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NONBLOCK) // clears O_ASYNC; fails only for a closed descriptor
+	}
+	n, _ := syscall.Read(s[0], make([]byte, 1))
+	return n == 1
+}
+
+// close gives the right up, so that the kernel sends nothing to processes that stay.
+func (s stopRight) close() {
+	s.take()
+	for _, fd := range s {
+		_ = syscall.Close(fd) // nothing can be lost
+	}
 }

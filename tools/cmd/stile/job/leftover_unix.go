@@ -3,7 +3,6 @@
 package job
 
 import (
-	"fmt"
 	"slices"
 	"syscall"
 	"time"
@@ -59,6 +58,33 @@ func (r *run) searchEvery() time.Duration {
 	return time.Second
 }
 
+// over reports whether nothing is left to wait for once the command itself has ended.
+func (r *run) over() bool {
+	switch {
+	case r.o.Leftover == LeaveThem && !r.ending:
+		return true
+	case r.job.live() && !r.settle():
+	case !r.job.live():
+		return !r.awaitsDaemons()
+	case r.foreign():
+		text := "the lock is held until they have ended"
+		if r.lost {
+			text = "they keep running WITHOUT the lock"
+		}
+		r.warnOnce(text, "the command has ended and left processes of another user behind (by sudo?), which can't be ended: %s. To end them: sudo kill -- %s", text, r.job.killArgs())
+		// After a soft break, a release would let the next holder in beside them.
+		return r.lost && !time.Now().Before(r.lease.Expires())
+	case r.killed && time.Since(r.killAt) > time.Second:
+		r.o.Warn("processes of the command can't be killed; releasing the lock anyway")
+		return true
+	case r.killed:
+		_ = r.job.signal(wholeJob, syscall.SIGKILL) // a process may have made a new group meanwhile
+	case r.o.Leftover == EndThem && !r.ending:
+		return r.endLeftovers() && !r.awaitsDaemons()
+	}
+	return false
+}
+
 // settle reports whether the daemons among the leftovers are known, and finds them when it is time.
 func (r *run) settle() bool {
 	if r.left.settled {
@@ -79,23 +105,20 @@ const leftBehind = "the command has ended and left processes behind: sending the
 // endLeftovers is polled for EndThem, and reports whether only idle readers are left. Readers get to
 // finish their input, which ends when the other leftovers have ended.
 func (r *run) endLeftovers() bool {
-	now, left := time.Now(), &r.left
+	now, left := r.update(), &r.left
 	if r.hadSIGTERM {
-		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-		r.o.Warn("the command has ended and left processes behind, which have had SIGTERM: SIGKILL follows in %v", r.killAt.Sub(now).Round(time.Millisecond))
-		r.terminate()
+		r.o.Warn("the command has ended and left processes behind, which have had SIGTERM: SIGKILL follows in %v", r.graceEnd(now).Sub(now).Round(time.Millisecond))
+		r.terminate(r.graceEnd(now))
 		return false
 	}
-	readers, others := r.job.splitReaders(left.isReader())
+	readers, others := r.job.splitReaders(left.reads)
 	switch {
 	case len(readers) == 0 && left.sparesReaders():
-		r.killAt = left.killAt
-		r.terminate()
+		r.terminate(left.killAt)
 	case len(readers) == 0 && !r.job.live():
-	case len(readers) == 0:
+	case len(readers) == 0, len(others) == 0 && left.idle && !r.readersMayStay():
 		r.o.Warn(leftBehind)
-		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-		r.terminate()
+		r.terminate(r.graceEnd(now))
 	case len(others) > 0 && !left.sparesReaders():
 		r.askToEnd(others, r.stop.take())
 	case len(others) > 0 && now.Before(left.killAt):
@@ -103,19 +126,15 @@ func (r *run) endLeftovers() bool {
 	case len(others) > 0:
 		signalEach(others, syscall.SIGKILL)
 		if now.Sub(left.killAt) > time.Second {
-			r.warnOnce(fmt.Sprintf("the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid))
+			r.warnOnce("unkillable", "the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid)
 		}
-	case left.idle && !r.readersMayStay():
-		r.o.Warn(leftBehind)
-		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-		r.terminate()
 	case left.idle:
-		r.warnOnce(fmt.Sprintf("the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace))
+		r.warnOnce("idle", "the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace)
 		return true
 	case !r.readersWork(readers):
 		left.idle = true
 		left.readers = progress{}
-		_, others = r.job.splitReaders(left.isReader())
+		_, others = r.job.splitReaders(left.reads)
 		if len(others) > 0 {
 			r.stop.take()
 			r.askToEnd(others, true) // they have counted as readers, and so have had no signal
@@ -131,55 +150,38 @@ func (r *run) readersMayStay() bool {
 	return !wasStopped && (r.out.Status == 0 || r.job.hasDaemon())
 }
 
-// isReader returns the test for a reader. A process whose input is closed may have read all of it, so
+// reads is the test for a reader. A process whose input is closed may have read all of it, so
 // it gets to finish its work. But only the reader of a pipe may stay.
-func (l *leftovers) isReader() func(pid int) bool {
-	if l.idle {
-		return readsPipe
-	}
-	return func(pid int) bool { return inputOf(pid) != otherInput }
+func (l *leftovers) reads(pid int) bool {
+	input := inputOf(pid)
+	return input == pipeInput || input == unknownInput && !l.idle
 }
 
 // askToEnd begins the grace period of the leftovers that are no readers.
 func (r *run) askToEnd(others []process, needSIGTERM bool) {
 	r.o.Warn(leftBehind)
-	r.left.killAt = killAfter(time.Now(), r.lease.Expires(), r.o.Grace)
+	r.left.killAt = r.graceEnd(r.update())
 	if needSIGTERM {
 		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
 	}
 	signalEach(others, syscall.SIGCONT)
 }
 
-func (r *run) warnOnce(text string) {
-	if text != r.said {
-		r.said = text
-		r.o.Warn("%s", text)
-	}
-}
-
 // readersWork reports whether the readers get more time. It warns when they outlast the first grace period.
 func (r *run) readersWork(readers []process) bool {
-	p := &r.left.readers
-	before := p.periods
-	if p.isOver(readers, time.Now(), r.o.Grace) {
-		return false
+	isOver := r.left.readers.isOver(readers, time.Now(), r.o.Grace)
+	if !isOver && r.left.readers.worked {
+		r.warnOnce("reader", "the command has ended, and the lock is held until process %d has finished its input", readers[0].pid)
 	}
-	if before == 0 && p.periods == 1 {
-		r.o.Warn("the command has ended, and the lock is held until process %d has finished its input", readers[0].pid)
-	}
-	return true
+	return !isOver
 }
 
 // awaitsDaemons is polled when no process of the job is left, and reports whether Run still waits for daemonReaders.
 func (r *run) awaitsDaemons() bool {
-	left := &r.left
-	if r.hadSIGTERM || r.ending || left.skipsDaemons || r.o.Leftover == LeaveThem {
-		left.awaitsDaemons = false
-		return false
-	}
 	readers := r.job.daemonReaders()
-	left.awaitsDaemons = len(readers) > 0 && r.readersWork(readers)
-	return left.awaitsDaemons
+	isHurried := r.hadSIGTERM || r.ending || r.left.skipsDaemons
+	r.left.awaitsDaemons = !isHurried && len(readers) > 0 && r.readersWork(readers)
+	return r.left.awaitsDaemons
 }
 
 func signalEach(processes []process, s syscall.Signal) {

@@ -154,13 +154,8 @@ func (m *members) noteSessions(listed map[int]bool) {
 
 // members returns the processes of the job at the latest search, by ascending pid.
 func (m *members) members() []process {
-	var members []process
-	for _, pid := range slices.Sorted(maps.Keys(m.known)) {
-		if !m.daemons[m.known[pid].session] {
-			members = append(members, m.known[pid])
-		}
-	}
-	return members
+	all := slices.SortedFunc(maps.Values(m.known), func(p, q process) int { return p.pid - q.pid })
+	return slices.DeleteFunc(all, func(p process) bool { return m.daemons[p.session] })
 }
 
 // olderGroups returns the groups with an older process than the command, which are not the job's, except the shared one.
@@ -232,15 +227,22 @@ func (m *members) probe() error {
 			return nil
 		}
 	}
-	return m.signal(0)
+	return m.signal(wholeJob, 0)
 }
 
-// usesOwnGroup reports whether a member of the latest search is still in the command's own group, and can be signalled.
+// usesOwnGroup reports whether a member that can be signalled is in the command's own group. It searches as seldom as probe.
 func (m *members) usesOwnGroup() bool {
-	return slices.ContainsFunc(m.members(), func(p process) bool {
-		group, err := syscall.Getpgid(p.pid)
-		return err == nil && group == m.command.pid && syscall.Kill(p.pid, 0) == nil
-	})
+	isThere := func(p process) bool { return groupOf(p.pid) == m.command.pid && syscall.Kill(p.pid, 0) == nil }
+	if slices.ContainsFunc(m.members(), isThere) {
+		return true
+	}
+	m.search()
+	return slices.ContainsFunc(m.members(), isThere)
+}
+
+func groupOf(pid int) int {
+	group, _ := syscall.Getpgid(pid) // no group has the result of a failure
+	return group
 }
 
 // live reports whether the job still has a process.

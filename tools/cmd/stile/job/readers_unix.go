@@ -21,7 +21,7 @@ type progress struct {
 	since       time.Time // the beginning of this period; zero before the first
 	bytes       int64     // that the readers had moved by then
 	looks, busy int
-	periods     int // in which they have worked
+	worked      bool // in an earlier period
 }
 
 // isOver takes one look at the readers, and reports whether they were idle for a whole period.
@@ -46,7 +46,7 @@ func (p *progress) isOver(readers []process, now time.Time, period time.Duration
 	if !computes && !transfers {
 		return true
 	}
-	*p = progress{since: now, bytes: bytes, periods: p.periods + 1}
+	*p = progress{since: now, bytes: bytes, worked: true}
 	return false
 }
 
@@ -71,7 +71,7 @@ func (m *members) daemonReaders() []process {
 	for _, p := range m.known {
 		switch {
 		case !m.daemons[p.session], p.zombie:
-		case p.pid != p.session && m.isReader(p, readsPipe):
+		case p.pid != p.session && m.isReader(p, func(pid int) bool { return inputOf(pid) == pipeInput }):
 			readers = append(readers, p)
 		default:
 			hasOthers[p.session] = true
@@ -94,8 +94,6 @@ func (m *members) isReader(p process, reads func(pid int) bool) bool {
 	}
 	return false
 }
-
-func readsPipe(pid int) bool { return inputOf(pid) == pipeInput }
 
 // input is the kind of a process's standard input.
 type input int

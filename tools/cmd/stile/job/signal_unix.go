@@ -3,6 +3,8 @@
 package job
 
 import (
+	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -27,14 +29,6 @@ func (m *members) targetOf(p process) int {
 	return -p.group
 }
 
-// commandTarget is targetOf for the command at its start.
-func (m *members) commandTarget() int {
-	if m.shared != 0 {
-		return m.command.pid
-	}
-	return -m.command.pid
-}
-
 // targets returns the targets of the latest search, by ascending number. So an inner stile is killed before
 // its job, and its guard still releases the lock.
 func (m *members) targets(to reach) []int {
@@ -55,11 +49,9 @@ func (m *members) targets(to reach) []int {
 	return slices.SortedFunc(maps.Keys(targets), func(a, b int) int { return max(a, -a) - max(b, -b) })
 }
 
-// signal sends a signal to all members. Like kill(2) for one group, it returns nil if any process
+// signal sends a signal to members. Like kill(2) for one group, it returns nil if any process
 // got the signal, and otherwise EPERM or ESRCH.
-func (m *members) signal(s syscall.Signal) error { return m.signalIn(wholeJob, s) }
-
-func (m *members) signalIn(to reach, s syscall.Signal) error {
+func (m *members) signal(to reach, s syscall.Signal) error {
 	m.search()
 	return signalTargets(m.targets(to), s)
 }
@@ -75,14 +67,54 @@ func signalTargets(targets []int, s syscall.Signal) error {
 	return result
 }
 
+// ask is signal for a request to the job, such as SIGTERM. It leaves out the job of a
+// stile that runs inside this job, because that stile passes the signal on. Many programs
+// take a second signal as the order to stop at once.
+func (m *members) ask(to reach, s syscall.Signal) error {
+	m.search()
+	inner := m.innerTargets()
+	return signalTargets(slices.DeleteFunc(m.targets(to), func(target int) bool { return inner[target] }), s)
+}
+
+// withoutInnerJobs leaves out the processes that ask would leave out.
+func (m *members) withoutInnerJobs(processes []process) []process {
+	inner := m.innerTargets()
+	return slices.DeleteFunc(slices.Clone(processes), func(p process) bool { return inner[m.targetOf(p)] })
+}
+
+func (m *members) innerTargets() map[int]bool {
+	inner := map[int]bool{}
+	for _, p := range m.members() {
+		inner[m.targetOf(p)] = inner[m.targetOf(p)] || m.hasInnerMark(p.pid)
+	}
+	return inner
+}
+
+// hasInnerMark reports whether a process has the mark of a stile that is a member itself.
+func (m *members) hasInnerMark(pid int) bool {
+	for entry := range bytes.SplitSeq(environOf(pid), []byte{0}) {
+		rest, isMark := bytes.CutPrefix(entry, []byte(markPrefix))
+		if !isMark {
+			continue
+		}
+		digits, _, _ := bytes.Cut(rest, []byte("="))
+		stile, err := strconv.Atoi(string(digits))
+		supervisor, isMember := m.known[stile]
+		if err == nil && isMember && m.targetOf(supervisor) != m.targetOf(m.known[pid]) {
+			return true
+		}
+	}
+	return false
+}
+
 // kill is signal for SIGKILL. It goes on while it finds new targets, because a member may have forked
 // or made a group since the search.
 func (m *members) kill() error {
 	const mostRounds = 100 // a process of another user may go on forking
-	result := m.signal(syscall.SIGKILL)
+	result := m.signal(wholeJob, syscall.SIGKILL)
 	for range mostRounds {
 		killed := m.targets(wholeJob)
-		_ = m.signal(syscall.SIGKILL) // the first result tells whether there was a job
+		_ = m.signal(wholeJob, syscall.SIGKILL) // the first result tells whether there was a job
 		if slices.Equal(killed, m.targets(wholeJob)) {
 			break
 		}
@@ -90,18 +122,5 @@ func (m *members) kill() error {
 	return result
 }
 
-// stopOthers stops the groups that a terminal's Ctrl+Z doesn't reach.
-func (m *members) stopOthers() {
-	m.search()
-	others := slices.DeleteFunc(m.targets(otherGroups), func(target int) bool { return target == -m.command.pid })
-	_ = signalTargets(others, syscall.SIGTSTP) // the guard ends a process that runs on
-}
-
 // killArgs returns the targets of the latest search as arguments of kill(1).
-func (m *members) killArgs() string {
-	var args []string
-	for _, target := range m.targets(wholeJob) {
-		args = append(args, strconv.Itoa(target))
-	}
-	return strings.Join(args, " ")
-}
+func (m *members) killArgs() string { return strings.Trim(fmt.Sprint(m.targets(wholeJob)), "[]") }

@@ -6,95 +6,90 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // starter is a process that waits, and then executes the command. So the guard
 // knows the group before the command runs, even if stile is stopped right after
 // the fork.
-type starter struct {
-	tell *os.File // a byte starts the command; EOF ends the starter
-	said *os.File // carries the errno if exec fails
-}
+//
+// Run writes a byte to the socket to start the command, or closes it to end the starter. It reads the errno if exec fails.
+type starter struct{ socket *os.File }
 
 const goAhead = '\n'
 
 // startWaiting starts a starter with the attributes of the command.
-func startWaiting(c Command, attr *syscall.ProcAttr) (pid int, s *starter, err error) {
+func startWaiting(c Command, attr *syscall.ProcAttr) (pid int, s starter, err error) {
 	program, err := ownProgram()
 	if err != nil {
-		return 0, nil, err
+		return 0, s, err
 	}
-	wait, tell, err := os.Pipe()
+	ends, err := socketPair()
 	if err != nil {
-		return 0, nil, err
+		return 0, s, err
 	}
-	defer wait.Close()
-	said, say, err := os.Pipe()
-	if err != nil {
-		tell.Close()
-		return 0, nil, err
-	}
-	defer say.Close()
-	args := []string{os.Args[0], StartArg}
-	for _, f := range []*os.File{wait, say} {
-		// Keep the descriptors' numbers, because the command may inherit others from the
-		// user. No other process is started meanwhile.
-		fd := int(f.Fd())
-		if _, _, e := syscall.Syscall(syscall.SYS_FCNTL, uintptr(fd), syscall.F_SETFD, 0); e != 0 {
-			tell.Close()
-			said.Close()
-			return 0, nil, e
-		}
-		args = append(args, strconv.Itoa(fd))
-	}
+	defer syscall.Close(ends[1])
+	socket := os.NewFile(uintptr(ends[0]), "starter")
+	// The descriptor keeps its number, because the command may inherit others from the user.
+	unix.FcntlInt(uintptr(ends[1]), unix.F_SETFD, 0) // fails only for a closed descriptor
 	ignored := ""
 	for _, s := range hidden {
 		if signal.Ignored(s) {
 			ignored += strconv.Itoa(int(s)) + ","
 		}
 	}
-	pid, err = syscall.ForkExec(program, append(append(args, ignored, c.Path), c.Args...), attr)
+	fd := strconv.Itoa(ends[1])
+	pid, err = syscall.ForkExec(program, append([]string{os.Args[0], StartArg, fd, fd, ignored, c.Path}, c.Args...), attr)
 	if err != nil {
-		tell.Close()
-		said.Close()
-		return 0, nil, err
+		socket.Close()
 	}
-	return pid, &starter{tell, said}, nil
+	return pid, starter{socket}, err
 }
 
 // goOn lets the starter execute the command. The channel gets the result of exec.
-func (s *starter) goOn() <-chan error {
-	s.tell.Write([]byte{goAhead}) // fails only if the starter has died
-	s.tell.Close()
+func (s starter) goOn() <-chan error {
+	s.socket.Write([]byte{goAhead}) // fails only if the starter has died
 	done := make(chan error, 1)
 	go func() {
-		defer s.said.Close()
-		b, _ := io.ReadAll(io.LimitReader(s.said, 16))
-		if n, err := strconv.Atoi(string(b)); err == nil {
-			done <- syscall.Errno(n)
-			return
+		defer s.socket.Close()
+		defer close(done)
+		var errno syscall.Errno
+		if n, _ := fmt.Fscan(s.socket, &errno); n == 1 {
+			done <- errno
 		}
-		done <- nil
 	}()
 	return done
 }
 
 // giveUp ends the starter without running the command.
-func (s *starter) giveUp(pid int) {
-	s.tell.Close()
-	s.said.Close()
-	for {
-		if _, err := syscall.Wait4(pid, nil, 0, nil); err != syscall.EINTR {
-			return
-		}
+func (s starter) giveUp(pid int) {
+	s.socket.Close()
+	awaitChild(pid)
+}
+
+// awaitChild reaps a child when it has ended.
+func awaitChild(pid int) (ws syscall.WaitStatus) {
+	for err := error(syscall.EINTR); err == syscall.EINTR; {
+		_, err = syscall.Wait4(pid, &ws, 0, nil)
 	}
+	return ws
+}
+
+// socketPair returns two connected sockets that no child inherits, provided that none is started meanwhile.
+func socketPair() ([2]int, error) {
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err == nil {
+		syscall.CloseOnExec(ends[0])
+		syscall.CloseOnExec(ends[1])
+	}
+	return ends, os.NewSyscallError("socketpair", err)
 }
 
 // Start is the main function of the process that becomes the command, see

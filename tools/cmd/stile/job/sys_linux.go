@@ -5,7 +5,6 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -13,11 +12,11 @@ import (
 
 // signalAtClose has the kernel send SIGTERM to a target of kill(2) when no process holds the sockets any
 // more. The socket that closes first wakes the other one, see O_ASYNC in fcntl(2).
-func (s *stopRight) signalAtClose(target int) error {
+func (s stopRight) signalAtClose(target int) error {
 	settings := []struct{ command, value int }{
 		{unix.F_SETOWN, target}, {unix.F_SETSIG, int(syscall.SIGTERM)}, {unix.F_SETFL, unix.O_ASYNC},
 	}
-	for _, fd := range s.ends {
+	for _, fd := range s {
 		for _, set := range settings {
 			_, err := unix.FcntlInt(uintptr(fd), set.command, set.value)
 			if err != nil {
@@ -79,19 +78,14 @@ func wasIgnored(s syscall.Signal) bool {
 			syscall.RawSyscall(syscall.SYS_EXIT_GROUP, 0, 0, 0)
 		}
 	}
-	var ws syscall.WaitStatus
-	for e == 0 {
-		if _, err := syscall.Wait4(int(pid), &ws, 0, nil); err != syscall.EINTR {
-			break
-		}
-	}
+	survived := e == 0 && awaitChild(int(pid)).Exited()
 	// The runtime handles the signal again.
 	sigaction(s, &byDefault, nil)
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, s)
 	signal.Stop(c)
-	return e == 0 && ws.Exited()
+	return survived
 }
 
 // machineClock goes on while the machine sleeps.
-func machineClock() time.Duration { return clock(unix.CLOCK_BOOTTIME) }
+const machineClock = unix.CLOCK_BOOTTIME

@@ -4,13 +4,12 @@ package job
 
 import (
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // signalAtClose does nothing here, because only Linux lets a socket choose its signal.
-func (*stopRight) signalAtClose(int) error { return nil }
+func (stopRight) signalAtClose(int) error { return nil }
 
 func becomeSubreaper() bool { return false }
 
@@ -22,4 +21,4 @@ func uncatch(syscall.Signal) (restore func()) { return nil }
 // SIGHUP or SIGINT.
 func wasIgnored(syscall.Signal) bool { return false }
 
-func machineClock() time.Duration { return clock(unix.CLOCK_MONOTONIC) }
+const machineClock = unix.CLOCK_MONOTONIC

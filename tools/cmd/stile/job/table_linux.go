@@ -80,14 +80,13 @@ func readStat(pid int) (process, error) {
 
 // environOf returns the environment of a process, with a NUL after each entry. It
 // is empty for a process of another user.
-func environOf(pid int) []byte {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
-	return text
-}
+func environOf(pid int) []byte { return procFile(pid, "environ") }
 
 // argumentsOf returns the arguments of a process, with a NUL after each.
-func argumentsOf(pid int) []byte {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+func argumentsOf(pid int) []byte { return procFile(pid, "cmdline") }
+
+func procFile(pid int, name string) []byte {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name)) // the process has ended, or is hidden
 	return text
 }
 
@@ -106,8 +105,7 @@ func inputOf(pid int) input {
 
 // bytesMovedBy returns how much a process has read and written, or 0 if the system hides that.
 func bytesMovedBy(pid int) int64 {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	var read, written int64
-	_, _ = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+	_, _ = fmt.Sscanf(string(procFile(pid, "io")), "rchar: %d\nwchar: %d", &read, &written)
 	return read + written
 }

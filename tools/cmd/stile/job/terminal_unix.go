@@ -3,17 +3,15 @@
 package job
 
 import (
-	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
 // terminal is the controlling terminal, which Run hands to a command that has its own
-// process group. On nil, all methods do nothing or return false.
+// process group. It is nil without one, and then only give must not be called.
 type terminal struct {
 	fd    int
 	given bool // to the command's group
@@ -54,19 +52,10 @@ func (t *terminal) has(group int) bool { return t != nil && t.given && t.group()
 // interactive reports whether the command gets the terminal at its start. In a
 // pipeline other processes may need it, so the command gets it on demand, see
 // stopped.
-func (t *terminal) interactive() bool {
-	yes := t.mine() && term.IsTerminal(0) && term.IsTerminal(1)
-	if yes {
-		t.given = true
-	}
-	return yes
-}
+func (t *terminal) interactive() bool { return t.mine() && term.IsTerminal(0) && term.IsTerminal(1) }
 
 // give puts a group into the foreground.
 func (t *terminal) give(group int) {
-	if t == nil {
-		return
-	}
 	t.given = true
 	t.set(group)
 }
@@ -74,11 +63,10 @@ func (t *terminal) give(group int) {
 // take puts this process's group into the foreground again, if the command
 // was there.
 func (t *terminal) take() {
-	if t == nil || !t.given {
-		return
+	if t != nil && t.given {
+		t.given = false
+		t.set(syscall.Getpgrp())
 	}
-	t.given = false
-	t.set(syscall.Getpgrp())
 }
 
 // reclaim puts this process's group into the foreground if the group that is there has ended. A shell
@@ -95,38 +83,4 @@ func (t *terminal) set(group int) {
 	// no process is started later that could inherit it.
 	signal.Ignore(syscall.SIGTTOU)
 	unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, group)
-}
-
-// notStopped is how long stopSelf waits for an effect.
-const notStopped = 200 * time.Millisecond
-
-// stopSelf stops this process, or its group, with the signal that stopped the command, and
-// returns after it has consumed SIGCONT. It returns early for an orphaned group,
-// which the kernel doesn't stop.
-func stopSelf(target int, by syscall.Signal, continued <-chan os.Signal) {
-	select {
-	case <-continued: // discard an old signal
-	default:
-	}
-	// SIGTTIN has its default action. SIGTSTP was caught, so it needs uncatch.
-	s := syscall.SIGTTIN
-	if by != syscall.SIGTTIN && by != syscall.SIGTTOU {
-		if restore := uncatch(syscall.SIGTSTP); restore != nil {
-			defer restore() // only after the signal has taken effect
-			s = syscall.SIGTSTP
-		}
-	}
-	syscall.Kill(target, s)
-	for {
-		began := time.Now()
-		select {
-		case <-continued:
-			return
-		case <-time.After(notStopped):
-			if time.Since(began) < 2*notStopped {
-				return
-			}
-			// It was stopped, and the signal is on its way.
-		}
-	}
 }

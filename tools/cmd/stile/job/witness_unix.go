@@ -17,12 +17,11 @@ import (
 // It is a shell, which runs its traps before it answers a question. Another stile process could
 // answer first, and `kill $(pidof stile)` would reach it. A nil witness has seen nothing.
 type witness struct {
-	pid       int
-	questions *os.File
-	answers   *os.File
-	lines     chan string   // closed at the end of answers
-	wake      chan struct{} // see woken
-	owed      int           // answers
+	pid    int
+	socket *os.File      // its input and its output
+	lines  chan string   // closed when it has ended
+	wake   chan struct{} // see woken
+	owed   int           // answers
 
 	unmatched map[syscall.Signal]bool // see explains
 	matchedAt map[syscall.Signal]time.Time
@@ -39,34 +38,28 @@ var witnessed = append([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.
 
 // startWitness starts a witness in a process group. It returns nil if it can't, as in a container without a shell.
 func startWitness(group int, mark string) *witness {
-	input, questions, err := os.Pipe()
+	ends, err := socketPair()
 	if err != nil {
 		return nil
 	}
-	defer closeAll(input)
-	answers, output, err := os.Pipe()
-	if err != nil {
-		closeAll(questions)
-		return nil
+	defer func() { _ = syscall.Close(ends[1]) }() // nothing can be lost
+	w := &witness{
+		socket: os.NewFile(uintptr(ends[0]), "witness"), lines: make(chan string, 64), wake: make(chan struct{}, 1),
+		unmatched: map[syscall.Signal]bool{}, matchedAt: map[syscall.Signal]time.Time{},
 	}
-	defer closeAll(output)
 	args := []string{"sh", "-c", witnessScript, "witness"}
 	for _, s := range witnessed {
 		args = append(args, strconv.Itoa(int(s)))
 	}
-	pid, err := syscall.ForkExec(shell, args, &syscall.ProcAttr{
+	w.pid, err = syscall.ForkExec(shell, args, &syscall.ProcAttr{
 		Dir:   "/",
 		Env:   []string{mark}, // an outer stile signals the witness only if it signals the job too
-		Files: []uintptr{input.Fd(), output.Fd()},
+		Files: []uintptr{uintptr(ends[1]), uintptr(ends[1])},
 		Sys:   &syscall.SysProcAttr{Setpgid: group != syscall.Getpgrp(), Pgid: group},
 	})
 	if err != nil {
-		closeAll(questions, answers)
+		_ = w.socket.Close()
 		return nil
-	}
-	w := &witness{
-		pid: pid, questions: questions, answers: answers, lines: make(chan string, 64), wake: make(chan struct{}, 1),
-		unmatched: map[syscall.Signal]bool{}, matchedAt: map[syscall.Signal]time.Time{},
 	}
 	go w.read()
 	return w
@@ -74,7 +67,7 @@ func startWitness(group int, mark string) *witness {
 
 func (w *witness) read() {
 	defer close(w.lines)
-	for s := bufio.NewScanner(w.answers); s.Scan(); w.lines <- s.Text() {
+	for s := bufio.NewScanner(w.socket); s.Scan(); w.lines <- s.Text() {
 		if s.Text() != "" && len(w.wake) == 0 {
 			w.wake <- struct{}{}
 		}
@@ -95,8 +88,10 @@ func (w *witness) news() []syscall.Signal {
 	if w == nil {
 		return nil
 	}
-	_, _ = fmt.Fprintln(w.questions) // if the witness is dead, its lines end
-	w.owed++
+	if w.owed < 50 { // more questions to a stopped witness could fill the socket
+		_, _ = fmt.Fprintln(w.socket) // if the witness is dead, its lines end
+		w.owed++
+	}
 	var signals []syscall.Signal
 	for late := time.After(time.Second); w.owed > 0; {
 		select {
@@ -129,18 +124,12 @@ func (w *witness) close() {
 	if w == nil {
 		return
 	}
-	closeAll(w.questions, w.answers)
-	for range w.lines { // so that read ends
-	}
 	pid, err := syscall.Wait4(w.pid, nil, syscall.WNOHANG, nil)
 	if pid == 0 && err == nil { // otherwise it has been reaped, and the pid may be reused
 		_ = syscall.Kill(w.pid, syscall.SIGKILL)
-		_, _ = syscall.Wait4(w.pid, nil, 0, nil)
+		awaitChild(w.pid)
 	}
-}
-
-func closeAll(files ...*os.File) {
-	for _, file := range files {
-		_ = file.Close() // nothing can be lost
+	for range w.lines { // so that read ends
 	}
+	_ = w.socket.Close() // nothing can be lost
 }
