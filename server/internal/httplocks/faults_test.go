@@ -270,6 +270,8 @@ func TestCancelling(t *testing.T) {
 			w.link.loses, w.link.then = "A ", func() { _, _ = w.node.Break(w.t.Context(), []byte("spare"), 3) }
 		})
 		w.send("POST /v1/locks/spare"+named).want("200", `"token":"4"`)
+		// A retry at a node that does not have that grant yet.
+		w.send("POST /v1/locks/spare"+named).want("409", `"code":"spent"`, "send DELETE /v1/acquires")
 		w.send("DELETE /v1/acquires?key=spare" + named).want("200")
 		w.wantTable(1, 0)
 	})

@@ -38,16 +38,17 @@ var refusals = map[protocol.Code]struct {
 	protocol.CodeBadKey:       {http.StatusBadRequest, "the key is malformed"},
 	protocol.CodeUnauthorized: {http.StatusUnauthorized, "the active node refuses the secret: it was just removed, or the nodes don't have the same --secret-file and --accounts-file"},
 	protocol.CodeNotHeld:      {http.StatusGone, "the key is not held with this token: its lease has ended, or it was released, perhaps by an earlier try of this request"},
-	protocol.CodeSpent:        {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire, also if you have not got a token for this one"},
-	protocol.CodeSuperseded:   {http.StatusConflict, "a later request with this Idempotency-Key has taken this one's place in the queue"},
-	protocol.CodeQueueFull:    {http.StatusTooManyRequests, "too many requests wait: try again later"},
-	protocol.CodeForbidden:    {http.StatusForbidden, "the account has no right to do this with this key"},
-	protocol.CodeOverQuota:    {http.StatusTooManyRequests, "the account has used up a quota: try again later"},
-	protocol.CodeNoRoom:       {http.StatusTooManyRequests, "too many locks are held: try again later"},
-	protocol.CodeLimit:        {http.StatusTooManyRequests, "the node has too many connections: try again later"},
-	protocol.CodeNoActive:     {http.StatusServiceUnavailable, "this node reaches no active node: try again, at any node"},
-	protocol.CodeStopping:     {http.StatusServiceUnavailable, "this node stops: try again at another one"},
-	protocol.CodeUnknownOp:    {http.StatusServiceUnavailable, "values and holders need cluster version 3: a node is down, runs an older release or has max-cluster-version; see stile status"},
+	protocol.CodeSpent: {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire, also if you have not got a token for this one. " +
+		"If an earlier attempt got no response, first send DELETE /v1/acquires with this Idempotency-Key, which frees any lock of that attempt"},
+	protocol.CodeSuperseded: {http.StatusConflict, "a later request with this Idempotency-Key has taken this one's place in the queue"},
+	protocol.CodeQueueFull:  {http.StatusTooManyRequests, "too many requests wait: try again later"},
+	protocol.CodeForbidden:  {http.StatusForbidden, "the account has no right to do this with this key"},
+	protocol.CodeOverQuota:  {http.StatusTooManyRequests, "the account has used up a quota: try again later"},
+	protocol.CodeNoRoom:     {http.StatusTooManyRequests, "too many locks are held: try again later"},
+	protocol.CodeLimit:      {http.StatusTooManyRequests, "the node has too many connections: try again later"},
+	protocol.CodeNoActive:   {http.StatusServiceUnavailable, "this node reaches no active node: try again, at any node"},
+	protocol.CodeStopping:   {http.StatusServiceUnavailable, "this node stops: try again at another one"},
+	protocol.CodeUnknownOp:  {http.StatusServiceUnavailable, "values and holders need cluster version 3: a node is down, runs an older release or has max-cluster-version; see stile status"},
 }
 
 // problemOf returns the problem for a code. detail may be empty.
