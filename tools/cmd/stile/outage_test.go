@@ -32,6 +32,24 @@ func TestCommandsRideOutAnOutage(t *testing.T) {
 	}
 }
 
+// Without --retry-for, these commands give up before the node is back.
+func TestAGivenRetryForCountsInEveryCommand(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.kill()
+	patient := map[*process]int{}
+	for command, status := range map[string]int{"acquire a --no-wait": 0, "holder b": 123, "keep b --token 7": 123, "release b --token 7": 123} {
+		patient[begin(t, n.env(), append(strings.Fields(command), "--retry-for", "1m")...)] = status
+	}
+	run(t, n.env(), "acquire", "a", "--no-wait").want(t, 122)
+	run(t, n.env(), "release", "b", "--token", "7").want(t, 122)
+	time.Sleep(time.Second) // the first try of the others is over too
+	n.start(t, t.TempDir())
+	for p, status := range patient {
+		p.end(t, 30*time.Second).result().want(t, status)
+	}
+}
+
 func TestRefusedSecretIsNoOutage(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--secret-file", secretFile(t, "operators"))

@@ -232,6 +232,7 @@ func (k *acquireCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close() // which releases nothing
+	k.awaitsNode = a.RetryFor != nil
 	lock, err := a.acquire(c, []string{k.Key}, k.waiting, k.Lease, signals, k.sharing.option(), client.Value(k.Value))
 	if err != nil {
 		return err
@@ -283,7 +284,11 @@ func (k *keepCommand) Run(a *app) error {
 	}
 	defer c.Close()
 	// The lock is not released here: keep only renews it.
-	lock, err := c.Adopt(a.ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
+	var lock *client.Lock
+	err = a.deliver(func() (err error) {
+		lock, err = c.Adopt(a.ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -310,7 +315,8 @@ func (k *releaseCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.Release(a.ctx, k.Key, k.Token); err != nil {
+	err = a.deliver(func() error { return c.Release(a.ctx, k.Key, k.Token) })
+	if err != nil {
 		return err
 	}
 	if k.JSON {

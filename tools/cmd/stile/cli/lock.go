@@ -27,7 +27,7 @@ type running struct {
 	leasing
 	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
 	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
-	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (except those that read from a pipe), wait for them while holding KEY, or leave them running without the lock (${default})."`
+	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock (${default})."`
 }
 
 type lockCommand struct {

@@ -46,3 +46,21 @@ func (a *app) triesAgain(err error, began time.Time, mayHold bool) bool {
 	}
 	return e.Unserved || (mayHold && e.By == a.name())
 }
+
+// deliver repeats a keep or a release, which the client gives up after 5 s, for a --retry-for that the user has given.
+func (a *app) deliver(send func() error) error {
+	giveUp := time.Now().Add(a.retryFor(0))
+	err := send()
+	for errors.Is(err, client.ErrUndelivered) && time.Now().Before(giveUp) {
+		status, _ := explain(err)
+		if status != ExitNoServer {
+			break // the secret or the certificate was refused
+		}
+		err = send()
+		e, failed := errors.AsType[*client.Error](err)
+		if failed {
+			e.Outcome = client.MayHaveHappened // by the earlier try
+		}
+	}
+	return err
+}
