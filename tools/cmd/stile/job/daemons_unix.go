@@ -13,6 +13,7 @@ func (m *members) findDaemons() {
 	m.search()
 	kept := m.sessionsOfJob()
 	now := time.Now()
+	m.foundAt = [2]time.Time{m.foundAt[1], now}
 	for _, p := range m.known {
 		if !kept[p.session] {
 			m.daemons[p.session] = true
@@ -72,7 +73,10 @@ func (m *members) pin(since time.Time) []int {
 
 // pinPresent finds the daemons, and pins all other sessions. It comes before a signal that may end the job.
 func (m *members) pinPresent() []int {
-	now := time.Now()
 	m.findDaemons()
-	return m.pin(now)
+	return m.pin(m.foundAt[1])
 }
+
+// pinRecent follows a signal that came by another way than Run, such as Ctrl+C. It may have ended the wrappers
+// of that moment, and the latest search may have come after it.
+func (m *members) pinRecent() []int { return m.pin(m.foundAt[0]) }

@@ -147,7 +147,7 @@ func (r *run) followGroup() {
 			r.out.Interrupted, r.out.CallerMissedIt = true, true
 		}
 		if Ends(s) {
-			r.pinRecent()
+			r.guard.pin(r.job.pinRecent())
 		}
 		r.pass(s, otherGroups)
 	}

@@ -43,12 +43,9 @@ func (r *run) commandEnded(ws syscall.WaitStatus) {
 	}
 	r.left.since = time.Now()
 	if slices.Contains(stopStatuses, r.out.Status) && !r.askedToStop {
-		r.pinRecent()
+		r.guard.pin(r.job.pinRecent())
 	}
 }
-
-// pinRecent follows a signal that came by another way than Run, such as Ctrl+C. It may have ended the wrappers of that moment.
-func (r *run) pinRecent() { r.guard.pin(r.job.pin(time.Now().Add(-2 * r.searchEvery()))) }
 
 // searchEvery is how often Run looks for the sessions of the job. Ctrl+C reaches the job without Run.
 func (r *run) searchEvery() time.Duration {

@@ -54,6 +54,7 @@ type members struct {
 	pinned    map[int]bool // see pin
 
 	inJobAt map[int]time.Time // by session: when findDaemons last found it in the job
+	foundAt [2]time.Time      // the two latest calls of findDaemons, the older one first
 }
 
 func newMembers() *members {

@@ -124,8 +124,7 @@ func (w *watchdog) takeOver() {
 	w.dead = true
 	w.job.adopter = 0
 	if w.job.shared != 0 {
-		// A signal to the caller's group may have killed the job's wrappers together with Run.
-		w.job.pin(time.Now().Add(-2 * time.Second))
+		w.job.pinRecent() // a signal to the caller's group may have killed the job's wrappers together with Run
 	}
 	w.runDied(machineTime())
 }
