@@ -451,6 +451,15 @@ func controlCRows() map[string]row {
 		"Ctrl+C/not-by-timeout": {
 			command: "timeout -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn, gone: "worker", last: steps{has("went-on", "124")},
 		},
+		// The keys at the prompt of a shell are that shell's own matter.
+		"Ctrl+C/not-in-an-inner-shell": {
+			command: "env PS1='inner''> ' bash --norc -i", where: []place{terminal},
+			how: steps{
+				shows("inner> "), press("sh work worker &\n"), shows("inner> "), running("worker"), nothingComes, controlC, shows("inner> "),
+				nothingComes, afterASearch, stays("worker"), press("exit 3\n"),
+			},
+			status: 3,
+		},
 		`Ctrl+\`: {
 			command: "sh noting", where: atAnyPrompt, caller: goesOn, how: steps{press("\x1c")},
 			gone: "noting", status: anyStatus, last: steps{has("noting.signals", "QUIT"), gets("went-on", "0"), has("went-on", "0")},

@@ -141,10 +141,8 @@ func (r *run) followGroup() {
 			continue
 		case s == syscall.SIGTSTP && (!r.sharesGroup() || groupOf(r.child) != r.child): // see stopped; timeout(1) leaves the group
 			continue
-		case s == syscall.SIGINT && r.sharesGroup():
-			r.out.Interrupted = r.out.Interrupted || r.tty.mine()
-		case s == syscall.SIGINT:
-			r.out.Interrupted, r.out.CallerMissedIt = true, true
+		case s == syscall.SIGINT && (!r.sharesGroup() || r.tty.mine()):
+			r.out.Interrupted, r.out.CallerMissedIt = true, r.out.CallerMissedIt || !r.sharesGroup()
 		}
 		if Ends(s) {
 			r.guard.pin(r.job.pinRecent())
@@ -154,9 +152,12 @@ func (r *run) followGroup() {
 }
 
 // isFromKeyboard reports whether a signal of the command's own group counts as a key that the user has pressed.
+// A command that does job control, as an interactive shell does, decides by itself what the keys reach.
 func (r *run) isFromKeyboard(s syscall.Signal) bool {
+	const jobControl = 1<<(syscall.SIGTSTP-1) | 1<<(syscall.SIGTTOU-1)
+	command, _ := readProcess(r.child) // it may have exited
 	hasKey := s == syscall.SIGINT || s == syscall.SIGQUIT || s == syscall.SIGTSTP
-	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s]
+	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s] && command.ignores&jobControl != jobControl
 }
 
 // timedOut is the exit status of timeout(1) at its limit.
