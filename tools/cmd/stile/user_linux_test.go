@@ -48,6 +48,7 @@ func unprivileged(t *testing.T) (credential *syscall.Credential, sudo string) {
 // and the lock is held as long as the command runs.
 func TestCommandOfAnotherUser(t *testing.T) {
 	nobody, sudo := unprivileged(t)
+	t.Parallel() // only now: the fork of another test would keep the new program open for writing
 	n := startNode(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "pids")
@@ -88,6 +89,7 @@ func TestCommandOfAnotherUser(t *testing.T) {
 // What sudo leaves behind can't be ended either: the lock is held until it has.
 func TestLeftoverOfAnotherUser(t *testing.T) {
 	nobody, sudo := unprivileged(t)
+	t.Parallel() // only now: the fork of another test would keep the new program open for writing
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
 	const says = "the lock is held until they have ended"
