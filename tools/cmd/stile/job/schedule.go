@@ -83,11 +83,7 @@ func (s *schedule) graceEnd(now time.Time) time.Time {
 func (s *schedule) beginEnding(killAt time.Time) { s.ending, s.killAt = true, killAt }
 
 // runDied makes the guard's SIGTERM due, because nobody renews the lease any more.
-func (s *schedule) runDied(now time.Time) {
-	if !s.ending {
-		s.termAt, s.killAt = now, s.graceEnd(now)
-	}
-}
+func (s *schedule) runDied(now time.Time) { s.termAt, s.killAt = now, s.graceEnd(now) }
 
 // MaxGrace returns the longest grace period for a lease. The other half is for
 // renewing it.

@@ -193,6 +193,7 @@ func TestScheduleStories(t *testing.T) {
 		"max-hold":                   {maxHold: 5 * s, want: "Run TERM at 5s, Run KILL at 15s"},
 		"max-hold after the lease":   {maxHold: 25 * s, want: "Run TERM at 20s, Run KILL at 29.8s"},
 		"a soft break":               {events: []event{{s, "soft break"}}, want: "Run TERM at 1s, Run KILL at 11s"},
+		"a late soft break":          {events: []event{{19900 * time.Millisecond, "soft break"}}, want: "Run TERM at 19.9s, Run KILL at 29.8s"},
 		"a lock that is gone":        {events: []event{{s, "release"}}, want: "Run TERM at 1s, Run KILL at 11s"},
 		"Run is stopped":             {events: []event{{s, "stop"}}, want: "guard TERM at 22.5s, guard KILL at 29.8s"},
 		"Run goes on in time":        {events: []event{{s, "stop"}, {21 * s, "continue"}}, want: "Run TERM at 21s, Run KILL at 29.8s"},
