@@ -95,7 +95,7 @@ func leftoverRows() map[string]row {
 			how: steps{press("\n"), ended("stile"), nothingComes}, stay: "leftover", status: anyStatus,
 		},
 		"leftover/reads-the-terminal": {
-			flags: "--leftover wait", job: "echo $$ >command.pid; (sh await go; sh asks) &", where: onATerminal,
+			flags: "--leftover wait", job: "echo $$ >command.pid; (sh await go; sh asks) &", where: atAnyPrompt,
 			how: steps{ended("command"), create("go.pid"), press("yes\n"), shows("got yes")},
 		},
 		// stile adopts the orphans of a child that it has inherited, too.
@@ -400,7 +400,10 @@ func groupRows() map[string]row {
 		"group/has-the-commands-pid": {command: "bash job", job: "kill -0 -- -$$", where: inItsOwnGroup, caller: "%s; exit"},
 		"group/prompt":               {command: "sh asks", where: atAnyPrompt, how: steps{press("yes\n"), shows("got yes")}, gone: "asks"},
 		"group/prompt-under-timeout": {
-			command: "timeout 1h sh asks", where: []place{terminal}, caller: "%s; exit", how: steps{press("yes\n"), shows("got yes")}, gone: "asks",
+			command: "timeout 1h sh asks", where: []place{terminal, redirected}, caller: "%s; exit", how: steps{press("yes\n"), shows("got yes")}, gone: "asks",
+		},
+		"group/prompt-under-timeout-in-the-foreground": {
+			command: "timeout --foreground 1h sh asks", where: atAnyPrompt, caller: "%s; exit", how: steps{press("yes\n"), shows("got yes")}, gone: "asks",
 		},
 		// The job and a pager both use the terminal, and neither is stopped for it.
 		"group/prompt-beside-a-pager": {

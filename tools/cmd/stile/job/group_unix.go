@@ -134,20 +134,23 @@ func (r *run) reachedGroup(s syscall.Signal) bool {
 func (r *run) followGroup() {
 	for _, s := range r.witness.news() {
 		switch {
+		case asksForTerminal(s):
+			if !r.sharesGroup() && !r.ending && r.tty.mine() {
+				r.handOver() // stopped misses this if the command ignores the signal, as timeout(1) does, or has exited
+			}
 		case !r.sharesGroup() && !r.isFromKeyboard(s), s == syscall.SIGCONT: // for SIGCONT, see resume
-			continue
 		case s == syscall.SIGTSTP && r.exited:
 			r.stopWithJob(s)
-			continue
 		case s == syscall.SIGTSTP && (!r.sharesGroup() || groupOf(r.child) != r.child): // see stopped; timeout(1) leaves the group
-			continue
-		case s == syscall.SIGINT && (!r.sharesGroup() || r.tty.mine()):
-			r.out.Interrupted, r.out.CallerMissedIt = true, r.out.CallerMissedIt || !r.sharesGroup()
-		}
-		if Ends(s) {
+		case !Ends(s):
+			r.pass(s, otherGroups)
+		default:
+			if s == syscall.SIGINT && (!r.sharesGroup() || r.tty.mine()) {
+				r.out.Interrupted, r.out.CallerMissedIt = true, r.out.CallerMissedIt || !r.sharesGroup()
+			}
 			r.guard.pin(r.job.pinRecent())
+			r.pass(s, otherGroups)
 		}
-		r.pass(s, otherGroups)
 	}
 }
 

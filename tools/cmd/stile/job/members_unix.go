@@ -67,9 +67,7 @@ const markPrefix = "_STILE_JOB_"
 // newMark returns an environment entry that no other job has. The name has the
 // pid, so that a job inside another job carries both marks. It doesn't begin with
 // STILE_, because stiled refuses such variables.
-func newMark() string {
-	return fmt.Sprintf("%s%d=%d", markPrefix, os.Getpid(), time.Now().UnixNano())
-}
+func newMark() string { return fmt.Sprintf("%s%d=%d", markPrefix, os.Getpid(), time.Now().UnixNano()) }
 
 // begin takes note of the command, which this process has just started.
 // After an error the members are still usable, and cover the command's process group.
@@ -213,9 +211,7 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 // isShared reports whether a process is in the caller's group, which has other processes than those of the job.
 func (m *members) isShared(p process) bool { return m.shared != 0 && p.group == m.shared }
 
-func (m *members) hasMark(pid int) bool {
-	return bytes.Contains(environOf(pid), []byte(m.mark+"\x00"))
-}
+func (m *members) hasMark(pid int) bool { return bytes.Contains(environOf(pid), []byte(m.mark+"\x00")) }
 
 // probe is signal(0). It is polled, so it doesn't search while a known member runs.
 func (m *members) probe() error {

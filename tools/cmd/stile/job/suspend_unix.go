@@ -11,21 +11,23 @@ import (
 // stopped follows the command when job control has stopped it: the shell has
 // to see this process stop.
 func (r *run) stopped(s syscall.Signal) {
-	if r.tty == nil || r.exited || r.ending {
-		return
-	}
-	wants := s == syscall.SIGTTIN || s == syscall.SIGTTOU
 	switch {
-	case r.sharesGroup() && s != syscall.SIGTSTP:
-		return // this process doesn't catch the others, so it stops if they were sent to the group
-	case wants && r.tty.mine():
-		r.tty.give(r.child)
-		_ = syscall.Kill(-r.child, syscall.SIGCONT) // fails only for another user
-		return
-	case s == syscall.SIGSTOP && r.tty.group() != r.child:
-		return // only the command was stopped, so keep the lock
+	case r.tty == nil || r.exited || r.ending:
+	case r.sharesGroup() && s != syscall.SIGTSTP: // this process doesn't catch the others, so it stops if they were sent to the group
+	case asksForTerminal(s) && r.tty.mine():
+		r.handOver()
+	case s == syscall.SIGSTOP && r.tty.group() != r.child: // only the command was stopped, so keep the lock
+	default:
+		r.stopWithJob(s)
 	}
-	r.stopWithJob(s)
+}
+
+func asksForTerminal(s syscall.Signal) bool { return s == syscall.SIGTTIN || s == syscall.SIGTTOU }
+
+// handOver gives the terminal to the command's own group, where a process was stopped for using it.
+func (r *run) handOver() {
+	r.tty.give(r.child)
+	_ = syscall.Kill(-r.child, syscall.SIGCONT) // the group may have ended
 }
 
 // stopWithJob stops the rest of the job and this process, and returns when they go on.
@@ -78,7 +80,7 @@ func stopSelf(target int, by syscall.Signal, continued <-chan os.Signal) {
 	}
 	// SIGTTIN has its default action. SIGTSTP was caught, so it needs uncatch.
 	s := syscall.SIGTTIN
-	if by != syscall.SIGTTIN && by != syscall.SIGTTOU {
+	if !asksForTerminal(by) {
 		if restore := uncatch(syscall.SIGTSTP); restore != nil {
 			defer restore() // only after the signal has taken effect
 			s = syscall.SIGTSTP

@@ -29,12 +29,11 @@ type witness struct {
 
 // witnessScript prints the number of each signal, and answers each line of its input with an empty line.
 // A signal makes read fail, as the end of the input does.
-const witnessScript = `trap '' TTIN TTOU
-for s; do trap "echo $s; trapped=1" "$s"; done
+const witnessScript = `for s; do trap "echo $s; trapped=1" "$s"; done
 while :; do trapped=; if read -r line; then echo; elif [ -z "$trapped" ]; then exit; fi; done`
 
-// witnessed are the signals that Run catches.
-var witnessed = append([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTSTP, syscall.SIGCONT, syscall.SIGWINCH}, hidden...)
+// witnessed are the signals that Run catches, and those that ask for the terminal.
+var witnessed = append([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTSTP, syscall.SIGCONT, syscall.SIGWINCH, syscall.SIGTTIN, syscall.SIGTTOU}, hidden...)
 
 // startWitness starts a witness in a process group. It returns nil if it can't, as in a container without a shell.
 func startWitness(group int, mark string) *witness {
