@@ -50,7 +50,8 @@ func (r *run) stopWithJob(s syscall.Signal) {
 // resume goes on after a stop, if the lock is still held.
 func (r *run) resume() {
 	to := wholeJob
-	if r.reachedGroup(syscall.SIGCONT) {
+	// A new Ctrl+Z discards a SIGCONT that the witness has not handled yet, and must not be undone.
+	if r.reachedGroup(syscall.SIGCONT) || r.sharesGroup() && r.witness.unmatched[syscall.SIGTSTP] {
 		to = otherGroups
 	}
 	if r.ending {
