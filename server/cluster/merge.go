@@ -39,8 +39,8 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 		if rec.Change.Kind == locktable.WaiterQueued {
 			rec.Change.Age += frozenFor
 		}
-		if rec.Change.Kind == locktable.GrantMade {
-			rec.Change.Lease = max(0, rec.Change.Lease-frozenFor)
+		if rec.Change.Kind == locktable.GrantMade && rec.Change.Lease > 0 {
+			rec.Change.Lease = max(1, rec.Change.Lease-frozenFor) // a row without a lease only names its grant
 		}
 		r.table.With(r.shardOf(&rec.Change), func(s *locktable.Shard) {
 			if s.Merge(r.table.Now(), &rec.Change) {

@@ -261,6 +261,14 @@ func TestWhatAMergeKeepsAndCounts(t *testing.T) {
 			our: Acquire{Share: 2}, theirs: []Change{theirGrant(1, "", 2), theirGrant(9, "", 2)},
 			holders: []uint64{1, 9}, lost: 1, adopted: 2, ended: 1,
 		},
+		"we have the greatest share, and they have granted our older one again": {
+			our: Acquire{Share: 3, Nonce: ours},
+			before: func(x *table) {
+				x.take(Acquire{Session: 1, Key: []byte("third")})
+				x.take(Acquire{Session: 2, Share: 3})
+			},
+			theirs: []Change{theirGrant(3, "ours", 3)}, holders: []uint64{3, 4}, adopted: 1, ended: 1,
+		},
 		"we have the greatest share, and an older one than theirs": {
 			our: Acquire{Share: 2},
 			before: func(x *table) {

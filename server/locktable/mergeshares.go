@@ -53,22 +53,28 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 	return lost
 }
 
-// rankShares returns the grants of both sides, in the order in which they may stay. Of the two copies of a grant, the one
-// that counts comes first.
+// rankShares returns the grants of both sides, in the order in which they may stay. Of the two copies of a grant, and of
+// two grants of one request, the one that counts comes first.
 func rankShares(theirs, ours []Change) []Change {
-	all := slices.Concat(theirs, ours)
-	greatest := slices.MaxFunc(all, func(a, b Change) int { return cmp.Compare(a.Token, b.Token) }).Token
-	first := map[uint64]bool{}
+	// One of their rows without a lease only says that they have the grant too.
+	all := slices.DeleteFunc(slices.Clone(theirs), func(c Change) bool { return c.Lease == 0 })
+	all = append(all, ours...)
+	var greatest uint64
+	for _, c := range all {
+		greatest = max(greatest, c.Token)
+	}
+	tokens, nonces := map[uint64]bool{}, map[Nonce]bool{}
 	for _, side := range [][]Change{theirs, ours} {
 		if !slices.ContainsFunc(side, func(c Change) bool { return c.Token == greatest }) {
 			continue
 		}
 		for _, c := range side {
-			first[c.Token] = true
+			tokens[c.Token], nonces[c.Nonce] = true, !c.Nonce.none()
 		}
 	}
+	isFirst := func(c *Change) bool { return tokens[c.Token] || nonces[c.Nonce] }
 	slices.SortFunc(all, func(a, b Change) int {
-		return cmp.Or(trueFirst(first[a.Token], first[b.Token]), cmp.Compare(b.Token, a.Token),
+		return cmp.Or(trueFirst(isFirst(&a), isFirst(&b)), cmp.Compare(b.Token, a.Token),
 			trueFirst(a.Record, b.Record), cmp.Compare(b.Lease, a.Lease))
 	})
 	return all

@@ -21,10 +21,10 @@ type Snapshot struct {
 	started bool
 
 	// For a merge: the table stood still at `at`, and the reader had the changes before `since`.
-	merge     bool
-	at, since Time
-	partial   bool                // the reader still has them
-	changed   map[*lockState]bool // see hasChanged; only for keys with several holders
+	merge      bool
+	at, since  Time
+	partial    bool                // the reader still has them
+	newHolders map[*lockState]bool // the results of hasNewHolder
 
 	locks, furtherGrants, waiters slab.Cursor
 
@@ -44,15 +44,15 @@ func (s *Shard) Snapshot() *Snapshot {
 
 // SnapshotForMerge starts a snapshot for an active node that has other changes; see [Shard.Merge]. That node
 // has had every change made before `since`. The snapshot has the requests that clients ended since then, the
-// holders of each key that was granted or renewed, and all waiters. With `all` it has the older grants too, for a
-// reader that may have lost them in a restart.
+// grants that were made or renewed, and all waiters. With `all` it has the older grants too, for a reader that
+// may have lost them in a restart.
 //
 // The shard is a standby and does not change meanwhile. Leases and the ages of waiters are as of the time `at`.
 func (s *Shard) SnapshotForMerge(at, since Time, all bool) *Snapshot {
 	n := s.Snapshot()
 	n.merge, n.partial = true, !all
 	n.at, n.since = at, since
-	n.changed = map[*lockState]bool{}
+	n.newHolders = map[*lockState]bool{}
 	return n
 }
 
@@ -105,8 +105,12 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	if g.token == 0 {
 		return rows
 	}
-	if (n.merge && s.ends(g) <= at) || (n.partial && !n.hasChanged(s, s.lockOf(g))) {
+	if n.merge && s.ends(g) <= at {
 		return rows
+	}
+	unchanged := second(s.now)-g.updatedAt > second(s.now)-second(n.since)
+	if n.partial && unchanged {
+		return n.appendUnchanged(rows, s, g, at)
 	}
 	rows = append(rows, s.grantChange(g, at))
 	if s.isUntied(g) {
@@ -118,19 +122,28 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	return rows
 }
 
-// hasChanged reports whether a grant of the key was made or renewed lately. The reader then needs all holders of the key:
-// it could not tell a holder that is left out from one whose lease has ended here (see mergeShares).
-func (n *Snapshot) hasChanged(s *Shard, lock *lockState) bool {
-	isRecent := func(g *grant) bool { return second(s.now)-g.updatedAt <= second(s.now)-second(n.since) }
-	if lock.limit == 0 || lock.queue == 0 {
-		return isRecent(&lock.first)
+// appendUnchanged names a holder that the reader knows, if its key has a new holder too. The reader could not tell it
+// otherwise from a holder whose place the new one has taken (see mergeShares). The row has no lease, so it can't undo what
+// the reader has done to the grant.
+func (n *Snapshot) appendUnchanged(rows []Change, s *Shard, g *grant, at Time) []Change {
+	if g.share == 0 || !n.hasNewHolder(s, s.lockOf(g)) {
+		return rows
 	}
-	changed, known := n.changed[lock]
+	row := s.grantChange(g, at)
+	row.Lease = 0
+	return append(rows, row)
+}
+
+func (n *Snapshot) hasNewHolder(s *Shard, lock *lockState) bool {
+	if s.holderCount(lock) == 1 {
+		return false
+	}
+	has, known := n.newHolders[lock]
 	if !known {
-		changed = slices.ContainsFunc(slices.Collect(s.grants(lock)), isRecent)
-		n.changed[lock] = changed
+		has = slices.ContainsFunc(slices.Collect(s.grants(lock)), func(g *grant) bool { return g.since >= n.since })
+		n.newHolders[lock] = has
 	}
-	return changed
+	return has
 }
 
 // grantChange returns the row of a grant, with what was left of its lease at that time.

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"maps"
 	"testing"
 	"time"
 )
@@ -45,16 +46,21 @@ func TestASnapshotForAMergeHasOldGrantsOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestASnapshotForAMergeHasAllHoldersOfAChangedKey(t *testing.T) {
+func TestASnapshotForAMergeNamesTheOldHoldersBesideANewOne(t *testing.T) {
 	x := newTable(t)
 	take := func(key string) { x.take(Acquire{Session: 1, Key: []byte(key), Share: 2, Lease: time.Hour}) }
-	take("unchanged")
-	take("unchanged")
+	take("renewed")
+	take("renewed")
 	take("changed")
 	x.pass(5 * sec)
 	take("changed")
+	x.Keep(x.at(), 1, []byte("renewed"), 1, time.Hour)
 	rows, _ := x.SnapshotForMerge(x.at(), Time(3*sec), false).Next(x.at(), 10, nil)
-	if len(rows) != 3 || rows[1].Token != 3 || rows[2].Token != 4 {
-		t.Errorf("the rows are %+v", rows)
+	leases := map[uint64]time.Duration{}
+	for _, row := range rows[1:] {
+		leases[row.Token] = row.Lease
+	}
+	if want := map[uint64]time.Duration{1: time.Hour, 3: 0, 4: time.Hour}; !maps.Equal(leases, want) {
+		t.Errorf("the leases by token are %v, want %v", leases, want)
 	}
 }

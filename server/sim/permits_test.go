@@ -9,11 +9,24 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// permit takes one of the two permits of a semaphore.
-func (n *node) permit(nonce string, lease time.Duration) uint64 {
-	r := n.ask(request{op: protocol.OpAcquire, key: "pool", nonce: nonce, share: 2, lease: lease})
+// permit takes one of the permits of a semaphore, for an hour.
+func (n *node) permit(nonce string, permits uint16) uint64 {
+	r := n.ask(request{op: protocol.OpAcquire, key: "pool", nonce: nonce, share: permits, lease: time.Hour})
 	n.s.await(settleSoon, func() string { return when(r.answer == nil, "no permit is granted") })
 	return r.answer.token
+}
+
+// wantPermits demands that the first node is active, with exactly these holders of the semaphore.
+func (w *world) wantPermits(want ...uint64) {
+	w.t.Helper()
+	w.roles(0)
+	var holders []uint64
+	for _, h := range w.nodes[0].proc.shardOf("pool").admit.Table.Holders([]byte("pool"), 10) {
+		holders = append(holders, h.Token)
+	}
+	if slices.Sort(want); !slices.Equal(holders, want) {
+		w.t.Errorf("the holders are %v, want %v", holders, want)
+	}
 }
 
 // An absence leaves a node with an outdated table, which is merged when the node returns. The node grants nothing.
@@ -60,24 +73,17 @@ func TestDeadPermitEvictsNobody(t *testing.T) {
 			for _, sync := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, nonce %q, sync %t", name, nonce, sync), func(t *testing.T) {
 					w := startCluster(t, 1, 3, func(p *plan) { p.sync, p.failback = sync, time.Second })
-					oldest := w.nodes[0].permit("oldest", time.Hour)
+					oldest := w.nodes[0].permit("oldest", 2)
 					w.run(5 * time.Second)
-					dead := w.nodes[0].permit(nonce, time.Hour)
+					dead := w.nodes[0].permit(nonce, 2)
 					w.run(heartbeat)
 					active := away.begin(w)
 					w.run(3 * time.Second)
 					active.keep("pool", dead, time.Second)
-					newest := active.permit("newest", time.Hour)
+					newest := active.permit("newest", 2)
 					away.end(w)
 					w.run(awayFor)
-					w.roles(0)
-					var holders []uint64
-					for _, h := range w.nodes[0].proc.shardOf("pool").admit.Table.Holders([]byte("pool"), 3) {
-						holders = append(holders, h.Token)
-					}
-					if want := []uint64{oldest, newest}; !slices.Equal(holders, want) {
-						t.Errorf("the holders are %v, want %v", holders, want)
-					}
+					w.wantPermits(oldest, newest)
 					if w.nodes[0].status().Conflicts == 0 {
 						t.Error("no merge has met the dead permit")
 					}
@@ -85,4 +91,21 @@ func TestDeadPermitEvictsNobody(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Both sides grant a permit. The other side has an old copy of a permit that has ended, and it stays ended.
+func TestOldCopyOfAPermitChangesNothing(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	first, second := w.nodes[0], w.nodes[1]
+	dead := first.permit("dead", 3)
+	old := first.permit("old", 3)
+	w.run(5 * time.Second)
+	w.split(0, 1)
+	first.keep("pool", dead, time.Second)
+	w.run(3 * time.Second)
+	ours := first.permit("ours", 3)
+	theirs := second.permit("theirs", 3)
+	w.healAll()
+	w.run(5 * time.Second)
+	w.wantPermits(old, ours, theirs)
 }
