@@ -12,7 +12,7 @@ import (
 //
 // A node may not know that it includes a table. That costs a needless merge of the standby's last changes (common.go).
 // A released lock stays released, because its end is remembered until every node in the list has it, or until
-// locktable.Config.MaxUnshared later ends have displaced it.
+// there is no room for it (Config.KeepFinished).
 
 // mostIncluded is how many terms a node remembers.
 const mostIncluded = 32

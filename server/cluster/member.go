@@ -47,6 +47,9 @@ type Config struct {
 	// KeepLog is how many bytes of the stream are kept for standbys that
 	// reconnect. 0 means replication.DefaultKeep.
 	KeepLog int
+
+	// KeepFinished is how many finished requests are kept for a node that is away. 0 means 500,000.
+	KeepFinished int
 }
 
 // Member decides the role of one node, and keeps its lock table in step with

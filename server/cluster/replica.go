@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/stile-lock/stile/server/locktable"
@@ -45,9 +46,11 @@ func newReplica(cfg *Config, env Environment, table Table) *replica {
 	}
 	r.applyChange = func(s *locktable.Shard) { s.Apply(table.Now(), r.change) }
 	r.shared.all = r.noProgress()
+	r.shared.keptFrom = r.shared.all.until
+	r.shared.mostKept = cmp.Or(cfg.KeepFinished, defaultKeepFinished)
 	r.each(func(s *locktable.Shard) {
 		s.Follow(table.Now())
-		s.Shared(table.Now(), r.shared.all.until)
+		s.Shared(table.Now(), r.shared.keptFrom)
 	})
 	return r
 }
@@ -201,7 +204,7 @@ func (s sink) Stage() {
 	for i := range s.staged {
 		s.staged[i] = s.table.NewShard(i)
 		s.staged[i].Follow(s.table.Now())
-		s.staged[i].Shared(s.table.Now(), s.shared.all.until)
+		s.staged[i].Shared(s.table.Now(), s.shared.keptFrom)
 	}
 }
 

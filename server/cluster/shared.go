@@ -12,7 +12,16 @@ import (
 type shared struct {
 	all  progress
 	each [MaxPeers]progress // of the peer's present process
+
+	keptFrom locktable.Time // the requests that have finished since then are kept for the peers
+	mostKept int
 }
+
+// defaultKeepFinished requests take about 20 MB. They are part of each snapshot, and count for the memory limit.
+const defaultKeepFinished = 500_000
+
+// alwaysKept is for how long finished requests are kept, however many there are. Their clients need them that long.
+const alwaysKept = 10 * time.Second
 
 // progress says that every change before the time until has arrived somewhere.
 type progress struct {
@@ -39,7 +48,8 @@ func (r *replica) advance(p *progress, hasArrived func(replication.Position) boo
 	if r.diverged {
 		return false // the position leaves out changes of the table
 	}
-	at, arrived := r.Position(), hasArrived(p.next)
+	at := r.Position()
+	arrived := p.next != (replication.Position{}) && hasArrived(p.next) // a peer without a table has that position too
 	if arrived {
 		p.until = p.at
 	}
@@ -49,11 +59,25 @@ func (r *replica) advance(p *progress, hasArrived func(replication.Position) boo
 	return arrived
 }
 
-// NoteShared lets the table forget the finished requests that every peer knows of.
+// NoteShared lets the table forget the finished requests that every peer knows of. If too many are left, it forgets the
+// oldest, in small steps.
 func (r *replica) NoteShared(everywhere func(replication.Position) bool) {
-	if r.advance(&r.shared.all, everywhere) {
-		r.each(func(s *locktable.Shard) { s.Shared(r.table.Now(), r.shared.all.until) })
+	h := &r.shared
+	switch period := r.table.Now() - h.keptFrom; {
+	case r.advance(&h.all, everywhere):
+		h.keptFrom = max(h.keptFrom, h.all.until)
+	case period > locktable.Time(alwaysKept) && r.finished() > h.mostKept:
+		h.keptFrom += period / 16
+	default:
+		return
 	}
+	r.each(func(s *locktable.Shard) { s.Shared(r.table.Now(), h.keptFrom) })
+}
+
+// finished counts the finished requests in the table.
+func (r *replica) finished() (n int) {
+	r.each(func(s *locktable.Shard) { n += s.Finished() })
+	return n
 }
 
 func (r *replica) NoteSharedWith(peer uint8, has func(replication.Position) bool) bool {

@@ -31,10 +31,6 @@ type Config struct {
 	RememberFinished time.Duration
 	MaxFinished      int
 
-	// MaxUnshared limits the finished requests that are remembered for longer, because some node does not know of
-	// them (see [Shard.Shared]). With 0, only MaxFinished limits them.
-	MaxUnshared int
-
 	// MaxWaitersPerKey limits each key's queue, detached waiters included.
 	MaxWaitersPerKey int
 

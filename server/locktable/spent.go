@@ -1,29 +1,23 @@
 package locktable
 
-import (
-	"cmp"
-	"math"
-	"time"
-)
+import "time"
 
 // finishedRequests remembers the requests that have ended. Their nonces are spent (SPEC.md 9.7): a late copy of
 // such an acquire is refused, because it would take a lock that no client waits for.
 type finishedRequests struct {
 	finishedIDs
 
-	remember     Time // see Config.RememberFinished
-	most         int  // see Config.MaxFinished
-	mostUnshared int  // see Config.MaxUnshared
-	syncedUntil  Time // all nodes have every change before it; Never: this is the only node
+	remember    Time // see Config.RememberFinished
+	most        int  // see Config.MaxFinished
+	syncedUntil Time // all nodes have every change before it; Never: this is the only node
 }
 
 func newFinishedRequests(cfg *Config) finishedRequests {
 	return finishedRequests{
-		finishedIDs:  finishedIDs{hash: newPairHash(cfg.Seed)},
-		remember:     Time(cfg.RememberFinished),
-		most:         cfg.MaxFinished,
-		mostUnshared: cmp.Or(cfg.MaxUnshared, math.MaxInt),
-		syncedUntil:  Never,
+		finishedIDs: finishedIDs{hash: newPairHash(cfg.Seed)},
+		remember:    Time(cfg.RememberFinished),
+		most:        cfg.MaxFinished,
+		syncedUntil: Never,
 	}
 }
 
@@ -70,7 +64,7 @@ func (f *finishedRequests) setSynced(now, until Time) {
 }
 
 func (f *finishedRequests) forgetOld(now Time) {
-	for f.n > 0 && f.oldestEnds() <= now {
+	for f.n > 0 && f.canForget(now, f.at(f.first).at) {
 		f.pop()
 	}
 	f.shrink()
@@ -83,27 +77,13 @@ func (f *finishedRequests) canForget(now, at Time) bool {
 	return at+f.remember <= now && at < f.syncedUntil
 }
 
-// oldestEnds returns when the oldest request can be forgotten. That is Never while some node may not know of it, as long
-// as there is room.
-func (f *finishedRequests) oldestEnds() Time {
-	if f.n == 0 {
-		return Never
-	}
-	at := f.at(f.first).at
-	if at >= f.syncedUntil && f.span() < f.mostUnshared {
-		return Never
-	}
-	return at + f.remember
-}
-
 // nextExpiry returns when forgetOld is due. It is later than necessary, so that one call forgets
 // many and a busy shard is not woken for each.
 func (f *finishedRequests) nextExpiry() Time {
-	ends := f.oldestEnds()
-	if ends == Never {
+	if f.n == 0 || f.at(f.first).at >= f.syncedUntil {
 		return Never
 	}
-	return ends + f.remember/8
+	return f.at(f.first).at + f.remember + f.remember/8
 }
 
 // Shared tells the shard that every node has the changes made before `until`, a time on the

@@ -172,29 +172,6 @@ func TestANonceStaysSpentUntilAllNodesKnow(t *testing.T) {
 	wantEqual(t, "spent nonces", x.Finished(), 0)
 }
 
-func TestWhatIsKeptForAnAbsentNodeIsBounded(t *testing.T) {
-	x := newTable(t)
-	x.finished.mostUnshared = 64
-	x.Shared(x.at(), 0)
-	for i := range 1000 {
-		x.Cancel(x.at(), keyK, nonceOf(i))
-	}
-	wantEqual(t, "spent nonces within their time", x.Finished(), 1000)
-	wantEqual(t, "Advance is due", x.Next() < x.at()+Time(time.Hour), true)
-	x.pass(time.Hour)
-	wantEqual(t, "spent nonces an hour later", x.Finished(), 63)
-	wantEqual(t, "when Advance is due", x.Next(), Never)
-	wantEqual(t, "the newest is among them", x.finished.has(fingerprintOf(keyK, new(nonceOf(999)))), true)
-
-	// An old release of the other side of a split ends its grant, although there is no room.
-	x.Cancel(x.at(), keyK, named("last"))
-	x.take(Acquire{Session: 1})
-	released := theirEnd(tokenFingerprint(keyK, 1))
-	released.Age = time.Minute
-	x.mergeRows(released)
-	wantEqual(t, "holders", len(x.Holders(keyK, 1)), 0)
-}
-
 func TestARequestThatAClientEndedOnAnyNodeHasNotExpired(t *testing.T) {
 	nonce := named("n")
 	fp := fingerprintOf(keyK, &nonce)

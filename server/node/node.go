@@ -91,10 +91,6 @@ const (
 	finishedFor = 10 * time.Second
 	maxFinished = 65_536
 
-	// maxUnshared is how many of them a shard keeps for a node that is away. They are part of each snapshot, and
-	// count for the memory limit, so there are fewer of them.
-	maxUnshared = 8192
-
 	// shardCount is a power of two far above the number of cores, so that two busy
 	// connections seldom need the same lock. Node.unrecorded has bits for no more.
 	shardCount = 64
@@ -198,7 +194,6 @@ func New(cfg Config) *Node {
 		ReattachGrace:    cfg.ReattachGrace,
 		RememberFinished: finishedFor,
 		MaxFinished:      maxFinished,
-		MaxUnshared:      maxUnshared,
 		MaxWaitersPerKey: cfg.MaxWaitersPerKey,
 		Seed:             rand.Uint64(),
 		NextToken:        cfg.Tokens,

@@ -86,7 +86,7 @@ func startLongRun(t *testing.T, seed uint64, mode string, how outage) *longRun {
 	r.world = newWorld(t, seed, 3, func(p *plan) {
 		p.sync, p.quorum, p.failback = mode == "sync", mode == "quorum", time.Second
 		p.clients, p.keys, p.newKeyEvery, p.longHold = 8, 6, time.Second, 3*time.Second
-		p.maxUnshared, p.keepLog, p.snapshotAfter, p.tail = 1<<10, 32<<10, 32<<10, 16<<10
+		p.keepFinished, p.keepLog, p.snapshotAfter, p.tail = 1<<10, 32<<10, 32<<10, 16<<10
 	})
 	r.tap = r.noteSent
 	if r.plan.quorum {
@@ -210,7 +210,7 @@ func (r *longRun) acquiresWithin(d Time) (count int) {
 // snapshotBytes bounds a snapshot of the table.
 func (r *longRun) snapshotBytes() int {
 	if r.keepsForAbsentNode() {
-		return r.tableBytes(shardCount * r.plan.maxUnshared)
+		return r.tableBytes(r.plan.keepFinished)
 	}
 	return r.tableBytes(r.acquiresWithin(remembered))
 }
@@ -275,7 +275,7 @@ func (r *longRun) limitOf(what string) int {
 	case what == "admit.exits.latest":
 		return 1024
 	case strings.HasPrefix(what, "locktable.finishedIDs.") && r.keepsForAbsentNode():
-		return shardCount * r.plan.maxUnshared
+		return 2 * r.plan.keepFinished // the length of a ring is a power of two
 	}
 	return 0
 }

@@ -102,7 +102,7 @@ func (n *node) start() {
 		FailbackDelay: s.plan.failback,
 		Sync:          s.plan.sync, SyncTimeout: time.Second,
 		Known: known, MaxVersion: p.speaks,
-		KeepLog: s.plan.keepLog,
+		KeepLog: s.plan.keepLog, KeepFinished: s.plan.keepFinished,
 	}
 	for id := 0; n.peers == nil && id < len(s.nodes); id++ {
 		cfg.Peers = append(cfg.Peers, contract.Peer{ID: uint8(id), Addr: address(id)})

@@ -65,27 +65,136 @@ func TestOfferHasOnlyWhatItsReceiverMissed(t *testing.T) {
 	}
 }
 
-// The first node restarts, and gets an old table from a node that was away. What its last process had counts for nothing.
+// The first node restarts, and gets an old table from a node that was away. What its last process had counts for nothing,
+// whether the sender sees the new process or not.
 func TestRestartedReceiverGetsAllThatItLacks(t *testing.T) {
-	w := startCluster(t, 1, 3, func(p *plan) { p.failback = time.Second })
-	first := w.nodes[0]
-	released := first.hold("released")
-	w.run(5 * time.Second)
-	w.split(2, 0)
-	w.split(2, 1)
-	first.release("released", released)
-	first.hold("held")
+	for name, meets := range map[string]int{"direct": 0, "relayed": 2} {
+		t.Run(name, func(t *testing.T) {
+			w := startCluster(t, 1, 3, func(p *plan) { p.failback = time.Second })
+			first := w.nodes[0]
+			released := first.hold("released")
+			w.run(5 * time.Second)
+			w.split(2, 0)
+			w.split(2, 1)
+			first.release("released", released)
+			first.hold("held")
+			w.run(5 * time.Second)
+			first.kill()
+			w.split(0, 1)
+			w.heal(0, 2)
+			first.start()
+			w.run(8 * time.Second)
+			w.heal(1, meets)
+			w.run(5 * time.Second)
+			if table := first.table(); !strings.Contains(table, "held") || strings.Contains(table, "released") {
+				t.Errorf("the first node has %s", table)
+			}
+		})
+	}
+}
+
+// The first node restarts, and loses its link before the snapshot has arrived.
+func TestReceiverThatWasSeenEmptyGetsAllGrants(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	first, second := w.nodes[0], w.nodes[1]
+	first.hold("old")
 	w.run(5 * time.Second)
 	first.kill()
-	w.split(0, 1)
-	w.heal(0, 2)
+	w.run(3 * time.Second)
+	second.muteTo(0, true)
 	first.start()
-	w.run(8 * time.Second)
+	w.run(2 * heartbeat)
+	w.split(0, 1)
+	second.muteTo(0, false)
+	w.until("the first node is active", first.proc.active)
+	w.healAll()
+	w.run(5 * time.Second)
+	w.wantHeld("old")
+}
+
+// The offer does not arrive, so its sender steps down with its changes, and waits for a later merge.
+func TestDivergedStandbyOffersItsChanges(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	sender := w.nodes[1]
+	w.split(0, 1)
+	w.run(2 * time.Second)
+	sender.hold("held")
+	sender.muteTo(0, true)
 	w.heal(0, 1)
+	w.until("the sender has stepped down", func() bool { return !sender.proc.active() })
 	w.run(5 * time.Second)
-	w.heal(1, 2)
-	w.run(5 * time.Second)
+	sender.muteTo(0, false)
+	w.run(time.Minute)
 	w.wantHeld("held")
+}
+
+// A release travels from the last node to the second in one merge, and on to the first in another.
+func TestOfferHasAReleaseFromAMerge(t *testing.T) {
+	for _, nonce := range []string{"", "n"} {
+		w := startCluster(t, 1, 3)
+		token := w.nodes[0].acquire("released", nonce) // for 30 s
+		w.run(3 * time.Second)
+		w.split(2, 0)
+		w.split(2, 1)
+		w.run(2 * time.Second)
+		w.nodes[2].release("released", token)
+		w.run(4 * time.Second)
+		w.split(0, 1)
+		w.run(2 * time.Second)
+		w.heal(1, 2)
+		w.run(2 * time.Second)
+		w.healAll()
+		w.run(3 * time.Second)
+		w.wantHeld()
+	}
+}
+
+// churn takes and releases one key again and again, ten times a second.
+func (n *node) churn(key string, times int) {
+	for range times {
+		n.release(key, n.acquire(key, fmt.Sprint("churn", len(n.s.requests))))
+		n.s.run(100 * time.Millisecond)
+	}
+}
+
+func (p *process) finished() (count int) {
+	for _, sh := range p.shards {
+		count += sh.admit.Table.Finished()
+	}
+	return count
+}
+
+// The last node is away for long. The others keep its releases up to their limit, also if all are of one key. Then they
+// forget the oldest, even when an offer brings these back.
+func TestReleasesForAnAbsentNodeAreBounded(t *testing.T) {
+	const limit = 500
+	w := startCluster(t, 1, 4, func(p *plan) { p.keepFinished = limit })
+	first := w.nodes[0]
+	w.nodes[3].kill()
+	first.churn("busy", limit)
+	w.run(time.Minute)
+	if kept := first.proc.finished(); kept != limit {
+		t.Errorf("%d of %d releases are kept", kept, limit)
+	}
+	first.churn("busy", limit)
+	token := first.hold("busy")
+	w.run(time.Minute)
+	w.split(1, 0)
+	w.split(1, 2)
+	w.run(3 * time.Second)
+	first.release("busy", token)
+	first.churn("busy", limit/5)
+	w.run(time.Minute)
+	w.heal(1, 2)
+	w.run(10 * time.Second)
+	w.healAll()
+	w.run(10 * time.Second)
+	w.wantHeld()
+	for _, n := range w.alive() {
+		if kept := n.proc.finished(); kept > limit || kept < limit/2 {
+			t.Errorf("n%d keeps %d releases, and its limit is %d", n.id, kept, limit)
+		}
+	}
 }
 
 // A standby gets an old release in a snapshot, after the first node last had its table.

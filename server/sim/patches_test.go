@@ -67,6 +67,10 @@ const (
 	// An offer has the changes since all nodes had the same table, or all grants if there was no such table.
 	offerSinceCommon mutant = "offer-since-common"
 	offerNeedsCommon mutant = "offer-needs-common"
+	// A peer that has restarted counts as having the table as soon as it is seen.
+	emptyPeerHasTable mutant = "empty-peer-has-table"
+	// The position of a diverged table counts for all its changes.
+	divergedIsShared mutant = "diverged-is-shared"
 	// What a peer had before its restart still counts.
 	restartKeepsProgress mutant = "restart-keeps-progress"
 	// What a peer had of the table before a snapshot replaced it still counts.
@@ -118,6 +122,8 @@ var scriptedFor = map[mutant]string{
 
 	offerSinceCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
 	offerNeedsCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
+	emptyPeerHasTable:     "TestReceiverThatWasSeenEmptyGetsAllGrants",
+	divergedIsShared:      "TestDivergedStandbyOffersItsChanges",
 	restartKeepsProgress:  "TestRestartedReceiverGetsAllThatItLacks",
 	snapshotKeepsProgress: "TestOfferHasAReleaseFromASnapshot",
 
@@ -148,13 +154,13 @@ var patches = map[mutant]patch{
 	}},
 	holdersLeftOut: {"priority", []edit{
 		{"locktable/snapshot.go",
-			`!n.hasChanged(s, s.lockOf(g))`,
-			`(!n.hasChanged(s, s.lockOf(g)) || mutated && g.updatedAt < second(n.since))`},
+			`if g.share == 0 ||`,
+			`if mutated || g.share == 0 ||`},
 	}},
 	greatestPermitsStay: {"priority", []edit{
 		{"locktable/mergeshares.go",
-			`first[c.Token] = true`,
-			`first[c.Token] = !mutated`},
+			`return tokens[c.Token] || nonces[c.Nonce]`,
+			`return (tokens[c.Token] || nonces[c.Nonce]) && !mutated`},
 	}},
 	descentNotShared: {"priority", []edit{
 		{"cluster/common.go",
@@ -170,6 +176,16 @@ var patches = map[mutant]patch{
 		{"cluster/common.go",
 			`p.hadTable = true`,
 			`p.hadTable = !mutated`},
+	}},
+	emptyPeerHasTable: {"priority", []edit{
+		{"cluster/shared.go",
+			`p.next != (replication.Position{})`,
+			`(mutated || p.next != (replication.Position{}))`},
+	}},
+	divergedIsShared: {"priority", []edit{
+		{"cluster/shared.go",
+			`if r.diverged {`,
+			`if r.diverged && !mutated {`},
 	}},
 	restartKeepsProgress: {"priority", []edit{
 		{"cluster/failure.go",

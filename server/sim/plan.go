@@ -20,8 +20,8 @@ type plan struct {
 	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the newest
 	scripted       bool // a test says what happens, and its tables may be too large to compare after each change
 
-	newKeyEvery Time // a new key replaces the oldest one; 0: the keys stay
-	maxUnshared int  // ended acquires that a shard keeps for an absent node; 0: as in a real node
+	newKeyEvery  Time // a new key replaces the oldest one; 0: the keys stay
+	keepFinished int  // ended acquires that a node keeps for an absent node; 0: as in a real node
 
 	accounts bool // most clients have one, with quotas
 	limits   limits

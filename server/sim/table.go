@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -123,7 +122,7 @@ func (p *process) With(i int, f func(*locktable.Shard)) {
 func (p *process) NewShard(i int) *locktable.Shard {
 	return locktable.New(locktable.Config{
 		DefaultLease: defaultLease, MaxLease: p.n.maxLease(),
-		ReattachGrace: time.Second, RememberFinished: rememberFinished, MaxFinished: 1 << 16, MaxUnshared: cmp.Or(p.s.plan.maxUnshared, 1<<13),
+		ReattachGrace: time.Second, RememberFinished: rememberFinished, MaxFinished: 1 << 16,
 		MaxWaitersPerKey: 1 << 16, Seed: p.incarnation + uint64(i),
 		NextToken: p.nextToken, Record: true, Owner: p.admit.OwnerOf,
 	})
