@@ -11,7 +11,8 @@ import (
 // merge is what came of another active node's table so far.
 type merge struct {
 	rows      int
-	conflicts int // keys that both nodes had granted
+	conflicts int  // keys that both nodes had granted
+	whole     bool // the last part has arrived
 
 	// frozenAt is when the sender's table stopped, on this node's clock. The receiver
 	// takes it from the part that came fastest.
@@ -19,7 +20,7 @@ type merge struct {
 }
 
 func (r *replica) BeginMerge() {
-	r.merge.frozenAt = r.table.Now()
+	r.merge.frozenAt, r.merge.whole = r.table.Now(), false
 	r.each(func(s *locktable.Shard) { s.Follow(r.merge.frozenAt) })
 }
 
@@ -39,8 +40,11 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 		if rec.Change.Kind == locktable.WaiterQueued {
 			rec.Change.Age += frozenFor
 		}
-		if rec.Change.Kind == locktable.GrantMade && rec.Change.Lease > 0 {
-			rec.Change.Lease = max(1, rec.Change.Lease-frozenFor) // a row without a lease only names its grant
+		if rec.Change.Kind == locktable.GrantMade {
+			rec.Change.Lease = max(0, rec.Change.Lease-frozenFor)
+		}
+		if rec.Change.Kind == locktable.FinishedEarlier {
+			rec.Change.Age = 0 // like every change it counts from its arrival, because it is new to this node's peers too
 		}
 		r.table.With(r.shardOf(&rec.Change), func(s *locktable.Shard) {
 			if s.Merge(r.table.Now(), &rec.Change) {
@@ -48,6 +52,7 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 			}
 		})
 	}
+	r.merge.whole = o.Last
 	r.kickAll()
 	return true
 }
@@ -57,6 +62,9 @@ func (r *replica) EndMerge(gap time.Duration) (rows, conflicts int) {
 	r.feeds.dropOffer()
 	now := r.table.Now()
 	gap = min(gap, time.Duration(now-r.merge.frozenAt)) // until then the other node has served
+	if !r.merge.whole {
+		r.each((*locktable.Shard).DiscardMergedShares)
+	}
 	rows, conflicts, r.merge = r.merge.rows, r.merge.conflicts, merge{}
 	r.each(func(s *locktable.Shard) { conflicts += s.EndMerge(now) })
 	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })

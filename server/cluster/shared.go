@@ -60,13 +60,13 @@ func (r *replica) advance(p *progress, hasArrived func(replication.Position) boo
 }
 
 // NoteShared lets the table forget the finished requests that every peer knows of. If too many are left, it forgets the
-// oldest, in small steps.
+// oldest, in small steps. It doesn't do that during a merge, whose later rows may have the released grants.
 func (r *replica) NoteShared(everywhere func(replication.Position) bool) {
 	h := &r.shared
 	switch period := r.table.Now() - h.keptFrom; {
 	case r.advance(&h.all, everywhere):
 		h.keptFrom = max(h.keptFrom, h.all.until)
-	case period > locktable.Time(alwaysKept) && r.finished() > h.mostKept:
+	case period > locktable.Time(alwaysKept) && r.merge.rows == 0 && r.finished() > h.mostKept:
 		h.keptFrom += period / 16
 	default:
 		return
@@ -87,7 +87,7 @@ func (r *replica) NoteSharedWith(peer uint8, has func(replication.Position) bool
 func (r *replica) ForgetSharedWith(peer uint8) { r.shared.each[peer] = r.noProgress() }
 
 // forgetSharedExcept is called when a peer's snapshot has replaced the table. Its releases keep their ages, so an old one
-// may be new to the other peers. A merge needs no such step: a release that ends a grant here counts from the merge on.
+// may be new to the other peers.
 func (r *replica) forgetSharedExcept(from int) {
 	for id := range r.shared.each {
 		if id != from {

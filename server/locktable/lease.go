@@ -235,11 +235,7 @@ func (s *Shard) finishGrant(g *grant, expired bool) {
 		s.removeRequestID(id)
 		s.finished.add(s.now, fp, s.now, expired)
 	} else if !expired && s.cfg.Record && s.finished.hasPeers() {
-		fp := tokenFingerprint(s.key(lock), token)
-		if s.standby {
-			s.finished.remove(fp) // see endReleased
-		}
-		s.finished.add(s.now, fp, s.now, false)
+		s.finished.add(s.now, tokenFingerprint(s.key(lock), token), s.now, false)
 	}
 }
 

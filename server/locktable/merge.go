@@ -72,7 +72,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 			return false
 		}
 		if lock != nil && lock.first.token != 0 && s.endedByToken(&lock.first) {
-			s.endReleased(&lock.first)
+			s.endByMerge(&lock.first)
 		} else if lock != nil && lock.first.token != 0 && s.ends(&lock.first) > s.standbySince {
 			g := &lock.first
 			ours = claim{token: g.token, until: s.ends(g)}
@@ -96,6 +96,9 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 				s.stats.Ended[EndedByMerge]++
 			}
 		}
+	case GrantKept:
+		s.pendingMerge.add(s.now, Change{Kind: GrantMade, Key: c.Key, Token: c.Token ^ namesHolder, Lease: onlyNamed})
+		return false
 	case WaiterQueued, GrantUntied, GrantRevoked:
 		s.pendingMerge.add(s.now, c)
 		return false
@@ -180,7 +183,7 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 		}
 	}
 	for _, g := range ended {
-		s.endReleased(g)
+		s.endByMerge(g)
 	}
 	for _, theirs := range s.pendingMerge.take() {
 		switch theirs[0].Kind {
@@ -197,13 +200,6 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 		}
 	}
 	return lost
-}
-
-// endReleased ends a grant without a nonce that its client has ended on the other side. The release counts from now on,
-// as that of a grant with a nonce does, so that an offer to a third node has it.
-func (s *Shard) endReleased(g *grant) {
-	s.stats.Ended[EndedByMerge]++
-	s.applyAndRecord(&Change{Kind: GrantEnded, Key: bytes.Clone(s.keyOfGrant(g)), Token: g.token})
 }
 
 // endByMerge ends a grant of this side.

@@ -6,6 +6,20 @@ import (
 	"slices"
 )
 
+const (
+	// A GrantKept in an offer only says that the sender has the grant too. Its token has the bit namesHolder flipped,
+	// which moves its epoch by 34 years. So earlier releases find no such grant, and ignore the row.
+	namesHolder = 1 << 62
+	// onlyNamed is the lease of such a grant among the pending rows.
+	onlyNamed = -1
+)
+
+// DiscardMergedShares comes before [Shard.EndMerge] if the last row has not arrived. Some holders of a key may be
+// missing then, and a share that has ended could take their place.
+func (s *Shard) DiscardMergedShares() {
+	s.pendingMerge.rows = slices.DeleteFunc(s.pendingMerge.rows, func(c Change) bool { return c.Kind == GrantMade })
+}
+
 // mergeShares decides between the holders of a key on both sides. As for a lock, the side with the greatest token keeps
 // what it has. The other side's holders follow in the order of their tokens, greatest first, and each stays that fits
 // beside those that stay already. mergeShares reports whether one of them does not.
@@ -56,8 +70,7 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 // rankShares returns the grants of both sides, in the order in which they may stay. Of the two copies of a grant, and of
 // two grants of one request, the one that counts comes first.
 func rankShares(theirs, ours []Change) []Change {
-	// One of their rows without a lease only says that they have the grant too.
-	all := slices.DeleteFunc(slices.Clone(theirs), func(c Change) bool { return c.Lease == 0 })
+	all := slices.DeleteFunc(slices.Clone(theirs), func(c Change) bool { return c.Lease == onlyNamed })
 	all = append(all, ours...)
 	var greatest uint64
 	for _, c := range all {

@@ -110,7 +110,7 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	}
 	unchanged := second(s.now)-g.updatedAt > second(s.now)-second(n.since)
 	if n.partial && unchanged {
-		return n.appendUnchanged(rows, s, g, at)
+		return n.appendUnchanged(rows, s, g)
 	}
 	rows = append(rows, s.grantChange(g, at))
 	if s.isUntied(g) {
@@ -125,13 +125,11 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 // appendUnchanged names a holder that the reader knows, if its key has a new holder too. The reader could not tell it
 // otherwise from a holder whose place the new one has taken (see mergeShares). The row has no lease, so it can't undo what
 // the reader has done to the grant.
-func (n *Snapshot) appendUnchanged(rows []Change, s *Shard, g *grant, at Time) []Change {
+func (n *Snapshot) appendUnchanged(rows []Change, s *Shard, g *grant) []Change {
 	if g.share == 0 || !n.hasNewHolder(s, s.lockOf(g)) {
 		return rows
 	}
-	row := s.grantChange(g, at)
-	row.Lease = 0
-	return append(rows, row)
+	return append(rows, Change{Kind: GrantKept, Key: s.keyOfGrant(g), Token: g.token ^ namesHolder})
 }
 
 func (n *Snapshot) hasNewHolder(s *Shard, lock *lockState) bool {

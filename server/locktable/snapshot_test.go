@@ -60,7 +60,18 @@ func TestASnapshotForAMergeNamesTheOldHoldersBesideANewOne(t *testing.T) {
 	for _, row := range rows[1:] {
 		leases[row.Token] = row.Lease
 	}
-	if want := map[uint64]time.Duration{1: time.Hour, 3: 0, 4: time.Hour}; !maps.Equal(leases, want) {
+	if want := map[uint64]time.Duration{1: time.Hour, 3 ^ namesHolder: 0, 4: time.Hour}; !maps.Equal(leases, want) {
 		t.Errorf("the leases by token are %v, want %v", leases, want)
 	}
+}
+
+// Earlier releases apply the row that names a holder like any change.
+func TestTheRowThatNamesAHolderChangesNothing(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Share: 2, Lease: time.Hour})
+	x.Follow(x.at())
+	before := string(x.Digest(nil))
+	x.Apply(x.at(), &Change{Kind: GrantKept, Key: keyK, Token: 1 ^ namesHolder})
+	wantEqual(t, "the table", string(x.Digest(nil)), before)
+	x.wantLeft(time.Hour)
 }

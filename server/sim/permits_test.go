@@ -109,3 +109,37 @@ func TestOldCopyOfAPermitChangesNothing(t *testing.T) {
 	w.run(5 * time.Second)
 	w.wantPermits(old, ours, theirs)
 }
+
+// The first node was paused. Its link breaks when the offer has brought the new holder, but has not yet named an old one.
+func TestInterruptedOfferEvictsNobody(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	first, sender := w.nodes[0], w.nodes[1]
+	want := []uint64{first.permit("first", 3)}
+	gone := first.permit("gone", 3) // the new holder gets its place in memory, which the offer reads first
+	others := make([]uint64, 900)
+	for i := range others {
+		others[i] = first.ask(request{op: protocol.OpAcquire, key: fmt.Sprintf("%030d", i%30), share: 100, lease: time.Hour}).answer.token
+	}
+	want = append(want, first.permit("old", 3))
+	first.release("pool", gone)
+	dead := first.permit("dead", 3)
+	w.run(5 * time.Second)
+	first.proc.pause(awayFor)
+	w.run(3 * time.Second)
+	sender.keep("pool", dead, time.Second)
+	want = append(want, sender.permit("new", 3))
+	for i, token := range others {
+		sender.keep(fmt.Sprintf("%030d", i%30), token, time.Hour)
+	}
+	w.tap = func(from, to *node, payload []byte) {
+		w.note(from, to, payload)
+		if w.parts[1] == 5 {
+			sender.muteTo(0, true)
+		}
+	}
+	w.until("a merge is interrupted", func() bool { return w.counts["merge interrupted"] > 0 })
+	w.tap = w.note
+	sender.muteTo(0, false)
+	w.run(30 * time.Second)
+	w.wantPermits(want...)
+}
