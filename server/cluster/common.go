@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/stile-lock/stile/server/replication"
+import (
+	"slices"
+
+	"github.com/stile-lock/stile/server/replication"
+)
 
 // An offer has only the changes that its receiver may lack (priority-failover.md 7). The older ones would cost time, and
 // would undo what the receiver has done since, such as shortening a lease. The receiver has the changes up to the last
@@ -13,6 +17,9 @@ import "github.com/stile-lock/stile/server/replication"
 // noteShared notes what the peers have of this table.
 func (m *Member) noteShared() {
 	m.actions.NoteShared(m.makeCommon)
+	if slices.ContainsFunc(m.peers, func(p *peer) bool { return p.known && !p.offersTable() }) {
+		return // a node of an older release may replace a peer's table without a merge
+	}
 	for _, p := range m.peers {
 		if m.actions.NoteSharedWith(p.id, p.has) {
 			p.hadTable = true

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/cluster"
 )
 
 // pastKeys are enough for an offer of several parts, whether they are held or released.
@@ -62,6 +65,26 @@ func TestOfferHasOnlyWhatItsReceiverMissed(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A node of 7eae1296 could have replaced the receiver's table without a merge, so the offer begins at the common table.
+func TestOfferBesideAnOlderRelease(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	w.tap = func(from, to *node, payload []byte) {
+		msg, _ := cluster.Decode(payload) // nil for a frame
+		if beat, ok := msg.(*cluster.Heartbeat); ok && from.id == 2 {
+			beat.Reach &^= 1 << from.id // as in that release
+			copy(payload, cluster.Append(nil, beat))
+		}
+		w.note(from, to, payload)
+	}
+	w.run(time.Second)
+	w.nodes[2].proc.pause(forever)
+	w.nodes[0].makePast()
+	w.run(5 * time.Second)
+	if parts := w.hiccup("new"); parts <= 1 {
+		t.Errorf("the offer has %d parts", parts)
 	}
 }
 
@@ -164,11 +187,25 @@ func (p *process) finished() (count int) {
 	return count
 }
 
+// The first node has passed its limit, and the release of the other side is older than all that it keeps.
+func TestOldReleaseOfAReturningNodeCounts(t *testing.T) {
+	w := startCluster(t, 1, 2, func(p *plan) { p.keepFinished = 200 })
+	token := w.nodes[0].ask(request{op: protocol.OpAcquire, key: "released", lease: time.Hour}).answer.token
+	w.run(5 * time.Second)
+	w.split(0, 1)
+	w.run(3 * time.Second)
+	w.nodes[1].release("released", token)
+	w.nodes[0].churn("busy", 400)
+	w.healAll()
+	w.run(5 * time.Second)
+	w.wantHeld()
+}
+
 // The last node is away for long. The others keep its releases up to their limit, also if all are of one key. Then they
 // forget the oldest, even when an offer brings these back.
 func TestReleasesForAnAbsentNodeAreBounded(t *testing.T) {
 	const limit = 500
-	w := startCluster(t, 1, 4, func(p *plan) { p.keepFinished = limit })
+	w := startCluster(t, 1, 4, func(p *plan) { p.keepFinished, p.slowBandwidth, p.chunk = limit, 3<<10, 512 })
 	first := w.nodes[0]
 	w.nodes[3].kill()
 	first.churn("busy", limit)
@@ -185,8 +222,9 @@ func TestReleasesForAnAbsentNodeAreBounded(t *testing.T) {
 	first.release("busy", token)
 	first.churn("busy", limit/5)
 	w.run(time.Minute)
+	w.slow[w.way(1, 2)] = w.now + 20*time.Second // so the merge takes seconds
 	w.heal(1, 2)
-	w.run(10 * time.Second)
+	w.run(20 * time.Second)
 	w.healAll()
 	w.run(10 * time.Second)
 	w.wantHeld()
