@@ -41,9 +41,19 @@ func TestAGivenRetryForCountsInEveryCommand(t *testing.T) {
 	for command, status := range map[string]int{"acquire a --no-wait": 0, "holder b": 123, "keep b --token 7": 123, "release b --token 7": 123} {
 		patient[begin(t, n.env(), append(strings.Fields(command), "--retry-for", "1m")...)] = status
 	}
+	impatient := map[*process]string{}
+	for command, says := range map[string]string{
+		"release b --token 7":                "within 5 seconds",
+		"release b --token 7 --retry-for 1s": "within 5 seconds",
+		"release b --token 7 --retry-for 6s": "within --retry-for 6s",
+		"keep b --token 7 --retry-for 6s":    "within --retry-for 6s",
+	} {
+		impatient[begin(t, n.env(), strings.Fields(command)...)] = says
+	}
 	run(t, n.env(), "acquire", "a", "--no-wait").want(t, 122)
-	run(t, n.env(), "release", "b", "--token", "7").want(t, 122)
-	time.Sleep(time.Second) // the first try of the others is over too
+	for p, says := range impatient {
+		p.end(t, 30*time.Second).result().want(t, 122, says, n.addr)
+	}
 	n.start(t, t.TempDir())
 	for p, status := range patient {
 		p.end(t, 30*time.Second).result().want(t, status)

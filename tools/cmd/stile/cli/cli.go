@@ -83,7 +83,7 @@ type CLI struct {
 // Globals are the flags of every command.
 type Globals struct {
 	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers (${default}). The default port is 5625."`
-	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long to look for the active node (30s, enough for a restart). The default is 5s for stile keep, stile release and stile bench, and no wait for stile acquire --no-wait."`
+	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long to look for the active node (30s, enough for a restart). The default is 5s for stile bench, and no wait for stile acquire --no-wait. For stile keep and stile release, 5s is the default and the minimum. stile lead never gives up, and the commands that use --admin ignore this flag."`
 	Name     string         `env:"STILE_NAME" placeholder:"NAME" group:"Servers" help:"How this client appears to operators: 1 to 64 bytes without spaces (stile@HOST:PID)."`
 	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff, top, accounts and old-secrets (${default})."`
 

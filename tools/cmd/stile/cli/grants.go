@@ -285,8 +285,8 @@ func (k *keepCommand) Run(a *app) error {
 	defer c.Close()
 	// The lock is not released here: keep only renews it.
 	var lock *client.Lock
-	err = a.deliver(func() (err error) {
-		lock, err = c.Adopt(a.ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
+	err = a.deliver(func(ctx context.Context) (err error) {
+		lock, err = c.Adopt(ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
 		return err
 	})
 	if err != nil {
@@ -314,11 +314,12 @@ func (k *releaseCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	err = a.deliver(func() error { return c.Release(a.ctx, k.Key, k.Token) })
+	err = a.deliver(func(ctx context.Context) error { return c.Release(ctx, k.Key, k.Token) })
 	if err != nil {
+		go c.Close() // it waits for a release that --retry-for has cut short
 		return err
 	}
+	defer c.Close()
 	if k.JSON {
 		return a.json(struct {
 			jsonKey

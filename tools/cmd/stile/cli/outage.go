@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client"
@@ -48,19 +49,34 @@ func (a *app) triesAgain(err error, began time.Time, mayHold bool) bool {
 }
 
 // deliver repeats a keep or a release, which the client gives up after 5 s, for a --retry-for that the user has given.
-func (a *app) deliver(send func() error) error {
-	giveUp := time.Now().Add(a.retryFor(0))
-	err := send()
-	for errors.Is(err, client.ErrUndelivered) && time.Now().Before(giveUp) {
-		status, _ := explain(err)
-		if status != ExitNoServer {
-			break // the secret or the certificate was refused
+// It doesn't cut the first try short, because a script may set a short STILE_RETRY_FOR for its acquires.
+func (a *app) deliver(send func(context.Context) error) error {
+	limit := a.retryFor(0)
+	ctx, cancel := context.WithTimeout(a.ctx, limit)
+	defer cancel()
+	err := send(a.ctx)
+	for isUndelivered(err) && ctx.Err() == nil {
+		next := send(ctx)
+		if !errors.Is(next, context.DeadlineExceeded) {
+			err = next // otherwise the earlier error says more
 		}
-		err = send()
-		e, failed := errors.AsType[*client.Error](err)
-		if failed {
-			e.Outcome = client.MayHaveHappened // by the earlier try
+		e, isOfClient := errors.AsType[*client.Error](err)
+		if isOfClient {
+			e.Outcome = client.MayHaveHappened // by another try
 		}
 	}
+	if isUndelivered(err) && limit > 5*time.Second {
+		status, text := explain(err)
+		return failed(status, "%s", strings.Replace(text, "within 5 seconds", "within --retry-for "+limit.String(), 1))
+	}
 	return err
+}
+
+// isUndelivered is false for a refused secret or certificate, where another try would not help.
+func isUndelivered(err error) bool {
+	if !errors.Is(err, client.ErrUndelivered) {
+		return false
+	}
+	status, _ := explain(err)
+	return status == ExitNoServer
 }
