@@ -42,6 +42,8 @@ var (
 const (
 	// goesOn is a caller that notes the status of stile.
 	goesOn = "%s\necho $? >went-on"
+	// underTmux begins a caller that ignores what the command of a tmux window inherits as ignored.
+	underTmux = "trap '' TTIN TTOU; "
 	// underTimeout has a worker in another process group.
 	underTimeout = "timeout 1h sh work worker; echo done"
 	deafAndAway  = "timeout 1h sh deaf worker; echo done"
@@ -145,6 +147,9 @@ func readerRows() map[string]row {
 		"reader/of-a-killed-command": {
 			flags: "--grace 300ms", job: "echo $$ >command.pid; echo | sh work reader & wait",
 			how: steps{send("command", syscall.SIGKILL)}, gone: "reader", status: 137,
+		},
+		"reader/of-a-killed-command-with-a-daemon": {
+			flags: "--grace 300ms", command: "bash job", job: writesToAReader + "kill -9 $$", gone: "reader", stay: "daemon", status: 137,
 		},
 		// Every leftover inherits the input of stile, which makes no reader of it.
 		"reader/not-by-an-inherited-pipe": {
@@ -388,13 +393,23 @@ func watchdogRows() map[string]row {
 	return rows
 }
 
-// The command has a process group of its own, unless its output goes to a pipe on a terminal.
+// The command has a process group of its own, unless it needs the caller's group on a terminal.
 func groupRows() map[string]row {
 	const killsItsGroup = "trap 'kill 0' EXIT; sh work child & sh await child"
 	rows := map[string]row{
 		"group/kill-0": {job: killsItsGroup, where: inItsOwnGroup, caller: goesOn, gone: "child", last: steps{has("went-on", "143")}},
 		"group/kill-0-with-piped-input": {
 			job: killsItsGroup, where: []place{cron, terminal}, caller: "echo | " + goesOn, gone: "child", last: steps{has("went-on", "143")},
+		},
+		"group/kill-0-in-a-loop-over-a-pipe": {
+			job: killsItsGroup, where: []place{terminal}, caller: "yes | while read -r line; do " + goesOn + "; break; done",
+			gone: "child", last: steps{has("went-on", "143")},
+		},
+		"group/kill-0-under-tmux": {
+			job: killsItsGroup, where: []place{terminal}, caller: underTmux + goesOn, gone: "child", last: steps{has("went-on", "143")},
+		},
+		"group/prompt-under-tmux": {
+			command: "sh asks", where: atAnyPrompt, caller: underTmux + "%s; exit", how: steps{press("true\n"), shows("got true")}, gone: "asks",
 		},
 		"group/kill-0-in-a-pipeline": {job: killsItsGroup, where: []place{pipeline}, caller: goesOn, gone: "child", status: 143, last: steps{callerStops}},
 		"group/has-the-commands-pid": {command: "bash job", job: "kill -0 -- -$$", where: inItsOwnGroup, caller: "%s; exit"},
@@ -454,6 +469,47 @@ func controlCRows() map[string]row {
 		"Ctrl+C/not-by-timeout": {
 			command: "timeout -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn, gone: "worker", last: steps{has("went-on", "124")},
 		},
+		"Ctrl+C/not-by-timeout-with-another-status": {
+			command: "timeout --preserve-status -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn,
+			gone: "worker", last: steps{has("went-on", "130")},
+		},
+		"Ctrl+C/not-by-timeout-that-kills": {
+			command: "timeout -s INT -k 0.2 3 sh job", job: "trap '' INT; exec sleep 100", where: []place{terminal}, caller: goesOn,
+			last: steps{has("went-on", "137")},
+		},
+		// The witness of the group answers late, as on a busy machine. Like timeout, the job ignores SIGTTOU.
+		"Ctrl+C/not-by-a-command-that-has-exited": {
+			flags: "--leftover wait", where: []place{terminal}, caller: goesOn,
+			job: "trap '' INT TTOU; pgrep -g $$ -f 'witnes[s] 1' >witness.pid; sh await go; sh work leftover & echo $$ >command.pid; kill -INT 0; exit 124",
+			how: steps{
+				send("witness", syscall.SIGSTOP), suspended("witness"), create("go.pid"), reaped("command"), afterASearch,
+				send("witness", syscall.SIGCONT), nothingComes, send("leftover", syscall.SIGTERM),
+			},
+			needs: "pgrep", last: steps{has("went-on", "124")},
+		},
+		"Ctrl+C/under-timeout": {
+			command: "timeout 1h sh work worker", where: atAnyPrompt, caller: goesOn,
+			how: steps{controlC}, gone: "worker", status: 130, last: steps{callerStops},
+		},
+		// This SIGINT can't be told from that of `timeout -s INT`.
+		"Ctrl+C/handled-under-timeout": {
+			command: "timeout 1h sh noting", where: []place{terminal}, caller: goesOn,
+			how: steps{controlC}, gone: "noting", last: steps{has("went-on", "0")},
+		},
+		"Ctrl+C/leftover-of-timeout": {
+			flags: "--leftover wait", command: "timeout 1h sh job", job: "echo $PPID >command.pid; env --default-signal=INT sh work leftover &",
+			where: []place{terminal}, caller: goesOn,
+			how: steps{reaped("command"), afterASearch, controlC}, gone: "leftover", status: 130, last: steps{callerStops},
+		},
+		"Ctrl+C/after-a-SIGINT-from-kill": {
+			job: `trap 'trap "exit 0" INT; echo INT >got' INT; echo $$ >command.pid; while :; do sleep 0.05; done`, where: atAnyPrompt, caller: goesOn,
+			how:  steps{send("stile", syscall.SIGINT), gets("got", "INT"), afterASearch, controlC},
+			gone: "command", status: 130, last: steps{callerStops},
+		},
+		"Ctrl+C/under-tmux": {
+			command: "sh noting", where: atAnyPrompt, caller: underTmux + goesOn,
+			how: steps{controlC}, gone: "noting", status: 130, last: steps{has("noting.signals", "INT"), callerStops},
+		},
 		// The keys at the prompt of a shell are that shell's own matter.
 		"Ctrl+C/not-in-an-inner-shell": {
 			command: "env PS1='inner''> ' bash --norc -i", where: []place{terminal},
@@ -511,7 +567,7 @@ func controlZRows() map[string]row {
 		},
 		"Ctrl+Z/past-the-lease": {
 			flags: "--lease 4s", command: "sh asks", where: onATerminal, how: steps{running("asks"), controlZ},
-			then: steps{doesNotRun("asks"), fg, shows("lost")}, status: 123, last: steps{doesNotRun("asks"), ended("asks")},
+			then: steps{doesNotRun("asks"), fg, shows("lost")}, status: 123, last: steps{isGone("asks")},
 		},
 		"Ctrl+Z/another-group": {
 			job: "timeout 1h sh work worker & wait", where: onATerminal,

@@ -396,6 +396,14 @@ func stays(name string) step {
 	}
 }
 
+func isGone(name string) step {
+	return func(s *scene) {
+		if alive(s.pid(name)) {
+			s.t.Errorf("%s has not ended", name)
+		}
+	}
+}
+
 // doesNotRun checks that a process is suspended, or has ended.
 func doesNotRun(name string) step {
 	return func(s *scene) {

@@ -40,9 +40,6 @@
 // Run ends the guard before it returns, so the guard can't release a record that
 // the caller makes of the lock afterwards.
 //
-// The command starts only after the guard knows it, so it never runs
-// unsupervised.
-//
 // None of the three helps against a daemon, or if the whole
 // machine is paused. Only the fencing token protects the resource then.
 //

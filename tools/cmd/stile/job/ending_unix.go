@@ -135,7 +135,7 @@ func (r *run) terminate(killAt time.Time) {
 
 func (r *run) kill() {
 	r.pinJob()
-	_ = r.job.kill() // over reports what is left
+	r.job.kill()
 	r.killed = true
 }
 

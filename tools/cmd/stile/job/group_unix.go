@@ -15,14 +15,16 @@ import (
 )
 
 // needsCallersGroup reports whether a command on a terminal can't work in a group of its own.
-func needsCallersGroup(c Command) bool {
+func (r *run) needsCallersGroup(c Command, self process) bool {
 	// Only one group can use the terminal, and a pager may read the output. ksh joins a pipeline with sockets.
+	// The input doesn't count, because it is a pipe in a here-document and in `list | while read` too.
 	isPiped := slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(output *os.File) bool {
 		info, err := output.Stat()
 		return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 	})
+	cannotAskForTerminal := self.ignores(syscall.SIGTTIN) && !r.tty.interactive()
 	// As a group's leader, setsid(1) forks and exits, and so makes a daemon of its command.
-	return isPiped || filepath.Base(c.Path) == "setsid"
+	return isPiped || cannotAskForTerminal || filepath.Base(c.Path) == "setsid"
 }
 
 // shareGroup leaves the command in the caller's group if it needs that, and if the job can be told from the
@@ -31,14 +33,17 @@ func (r *run) shareGroup(c Command) {
 	group := syscall.Getpgrp() // 0 if its leader is outside the PID namespace
 	// A session's leader has no caller in its group, and its exit would send SIGHUP to the leftovers there.
 	session, err := unix.Getsid(0)
-	if r.tty == nil || r.job.adopter == 0 || group == 0 || err != nil || session == os.Getpid() || !needsCallersGroup(c) {
+	if r.tty == nil || r.job.adopter == 0 || group == 0 || err != nil || session == os.Getpid() {
 		return
 	}
-	_, untrusted := readProcess(os.Getpid())
+	self, err := readProcess(os.Getpid())
+	if err != nil || !r.needsCallersGroup(c, self) {
+		return
+	}
 	table, err := processesOf(func(int) bool { return true })
 	// The orphans of an inherited child, such as the tee of `stile lock … > >(tee log)`, would look like those of the job.
 	hasChild := slices.ContainsFunc(table, func(p process) bool { return p.parent == os.Getpid() && p.group == group })
-	if untrusted != nil || err != nil || hasChild {
+	if err != nil || hasChild {
 		return
 	}
 	r.witness = startWitness(group, r.job.mark)
@@ -89,13 +94,13 @@ const sameSignal = 100 * time.Millisecond
 
 // pass hands a signal on to the job.
 func (r *run) pass(s syscall.Signal, to reach) {
+	isStop := s == syscall.SIGTERM || s == syscall.SIGINT
+	if isStop && time.Since(r.passedAt[s]) < sameSignal {
+		return
+	}
 	r.sentToGroup[s] = r.sentToGroup[s] || to == wholeJob
 	if !Ends(s) {
 		_ = r.job.signal(to, s) // only a signal that should end the job is worth a warning
-		return
-	}
-	isStop := s == syscall.SIGTERM || s == syscall.SIGINT
-	if isStop && time.Since(r.passedAt[s]) < sameSignal {
 		return
 	}
 	r.pinJob()
@@ -152,33 +157,28 @@ func (r *run) followGroup() {
 			r.pass(s, otherGroups)
 		}
 	}
+	if r.witness != nil && r.witness.owed == 0 { // it has reported every signal so far
+		clear(r.sentToGroup)
+		r.managesGroups = false // until reap looks again, so the keys count for leftovers
+	}
 }
 
 // isFromKeyboard reports whether a signal of the command's own group counts as a key that the user has pressed.
-// A command that does job control, as an interactive shell does, decides by itself what the keys reach.
+// A command that manages process groups decides by itself what the keys reach, and may signal its own group.
 func (r *run) isFromKeyboard(s syscall.Signal) bool {
-	const jobControl = 1<<(syscall.SIGTSTP-1) | 1<<(syscall.SIGTTOU-1)
-	command, _ := readProcess(r.child) // it may have exited
 	hasKey := s == syscall.SIGINT || s == syscall.SIGQUIT || s == syscall.SIGTSTP
-	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s] && command.ignores&jobControl != jobControl
+	return hasKey && r.tty.has(r.child) && !r.sentToGroup[s] && !r.managesGroups
 }
-
-// timedOut is the exit status of timeout(1) at its limit.
-const timedOut = 124
 
 // noteControlC is called when the command has exited. Run may not have received the signal yet that has ended it.
 func (r *run) noteControlC(ws syscall.WaitStatus) {
 	diedOfIt := ws.Signaled() && ws.Signal() == syscall.SIGINT
 	r.out.Interrupted = r.out.Interrupted || diedOfIt && (r.sharesGroup() && r.tty.mine() || r.tty.has(r.child))
 	r.followGroup()
-	switch {
-	case r.sharesGroup():
-		// sudo reads Ctrl+C as a byte for a terminal of its own, so the group gets no signal.
-		r.out.CallerMissedIt = diedOfIt && r.passedAt[syscall.SIGINT].IsZero() && r.tty.interactive()
-	case diedOfIt && r.isFromKeyboard(syscall.SIGINT):
+	// sudo reads Ctrl+C as a byte for a terminal of its own, so even a shared group gets no signal.
+	hadKeyboard := r.tty.has(r.child) || r.sharesGroup() && r.tty.interactive()
+	if diedOfIt && hadKeyboard && r.passedAt[syscall.SIGINT].IsZero() {
 		r.out.CallerMissedIt = true
-	case ws.ExitStatus() == timedOut && r.out.CallerMissedIt:
-		r.out.Interrupted, r.out.CallerMissedIt = false, false // `timeout -s INT` signals its own group
 	}
 }
 

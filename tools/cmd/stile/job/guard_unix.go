@@ -30,7 +30,6 @@ type guard struct {
 	pid     int // -1 when it has ended
 	in      *os.File
 	last    string // the last line sent
-	acted   bool   // it has ended after it had sent a signal
 	release []byte // Options.Release
 	stop    stopRight
 }
@@ -123,28 +122,22 @@ func (g *guard) tell(line string) bool {
 	return err == nil
 }
 
-// again replaces a guard that has ended.
-func (g *guard) again(ws syscall.WaitStatus) {
+// reaped takes note that the guard has ended.
+func (g *guard) reaped() {
 	g.in.Close()
 	g.pid = -1
-	g.acted = ws.ExitStatus() == guardActed // then the job is gone
-	if !g.acted {
-		_ = g.start() // Run still ends the job
-	}
 }
 
-// finish ends the guard and reports whether it has sent a signal.
+// finish tells the guard to end, and reports whether it has sent a signal.
 func (g *guard) finish() bool {
-	if g.tell("done\n") {
-		pid := g.pid
-		late := time.AfterFunc(time.Second, func() { syscall.Kill(pid, syscall.SIGKILL) }) // it may be stopped
-		g.acted = awaitChild(pid).ExitStatus() == guardActed
-		late.Stop()
-		g.pid = -1
-		g.in.Close()
+	if !g.tell("done\n") {
+		return false
 	}
-	g.kill()
-	return g.acted
+	defer g.reaped()
+	pid := g.pid
+	late := time.AfterFunc(time.Second, func() { syscall.Kill(pid, syscall.SIGKILL) }) // it may be stopped
+	defer late.Stop()
+	return awaitChild(pid).ExitStatus() == guardActed
 }
 
 // kill comes before the guard's input is closed, which it would take for the death of Run, and release the lock.
@@ -152,8 +145,7 @@ func (g *guard) kill() {
 	if g.pid >= 0 {
 		syscall.Kill(g.pid, syscall.SIGKILL)
 		awaitChild(g.pid)
-		g.pid = -1
-		g.in.Close()
+		g.reaped()
 	}
 }
 

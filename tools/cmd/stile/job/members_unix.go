@@ -20,12 +20,14 @@ type process struct {
 	pid, parent, group int
 	started            int64  // in a unit of the system; with pid, it identifies the process
 	session            int    // set by processesOf
-	ignores            uint64 // the signals, with the lowest bit for the number 1
+	ignored            uint64 // the signals, with the lowest bit for the number 1
 	zombie             bool   // all its threads have ended
 	busy               bool   // it runs, or waits for a disk
 	signalled          bool   // a signal has ended it, as far as the system tells
 	isGuard            bool   // of any stile; set by search
 }
+
+func (p process) ignores(s syscall.Signal) bool { return p.ignored>>(s-1)&1 != 0 }
 
 // olderThan orders processes by their start. The pid decides within one tick of the clock.
 func (p process) olderThan(q process) bool {

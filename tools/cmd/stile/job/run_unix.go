@@ -44,7 +44,9 @@ type run struct {
 	said        string // see warnOnce
 	lookedAt    time.Time
 	passedAt    map[syscall.Signal]time.Time
-	sentToGroup map[syscall.Signal]bool // of the command, so its witness tells nothing about them
+
+	sentToGroup   map[syscall.Signal]bool // of the command, and not yet reported by its witness
+	managesGroups bool                    // the command ignores SIGTTOU, as an interactive shell and timeout(1) do
 }
 
 // Run runs the command while the lease lasts, and returns when it has ended. The
@@ -108,6 +110,8 @@ func (r *run) fork(c Command) (s starter, err error) {
 	sys := &syscall.SysProcAttr{Setpgid: hasOwnGroup}
 	if hasOwnGroup && r.tty.interactive() {
 		sys.Foreground, sys.Ctty, r.tty.given = true, r.tty.fd, true
+		restore, _ := uncatch(syscall.SIGTTOU) // tmux leaves it ignored, which must not look like managesGroups
+		defer restore()
 	} else if hasOwnGroup && r.tty != nil {
 		r.callersWitness = startWitness(syscall.Getpgrp(), r.job.mark)
 	}
@@ -196,6 +200,10 @@ func (r *run) loop() {
 
 // reap takes note of all children that have ended or stopped.
 func (r *run) reap() {
+	if r.tty != nil && !r.exited {
+		command, _ := readProcess(r.child) // this works until the command is reaped
+		r.managesGroups = command.ignores(syscall.SIGTTOU)
+	}
 	newGuard := false
 	for {
 		var ws syscall.WaitStatus
@@ -210,8 +218,8 @@ func (r *run) reap() {
 			}
 			return
 		case pid == r.guard.pid && !ws.Stopped():
-			r.guard.again(ws)
-			newGuard = true
+			r.guard.reaped()                  // it was killed, because it doesn't exit while Run supervises
+			newGuard = r.guard.start() == nil // without one, Run still ends the job
 		case pid != r.child: // an orphaned child of the command
 		case ws.Stopped():
 			r.stopped(ws.StopSignal())

@@ -109,17 +109,16 @@ func (m *members) hasInnerMark(pid int) bool {
 
 // kill is signal for SIGKILL. It goes on while it finds new targets, because a member may have forked
 // or made a group since the search.
-func (m *members) kill() error {
-	const mostRounds = 100 // a process of another user may go on forking
-	result := m.signal(wholeJob, syscall.SIGKILL)
+func (m *members) kill() {
+	const mostRounds = 100                  // a process of another user may go on forking
+	_ = m.signal(wholeJob, syscall.SIGKILL) // Run and the guard report what is left
 	for range mostRounds {
 		killed := m.targets(wholeJob)
-		_ = m.signal(wholeJob, syscall.SIGKILL) // the first result tells whether there was a job
+		_ = m.signal(wholeJob, syscall.SIGKILL)
 		if slices.Equal(killed, m.targets(wholeJob)) {
-			break
+			return
 		}
 	}
-	return result
 }
 
 // killArgs returns the targets of the latest search as arguments of kill(1).

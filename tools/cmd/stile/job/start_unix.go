@@ -18,7 +18,7 @@ import (
 
 // starter is a process that waits, and then executes the command. So the guard
 // knows the group before the command runs, even if stile is stopped right after
-// the fork.
+// the fork, and the command never runs unsupervised.
 //
 // Run writes a byte to the socket to start the command, or closes it to end the starter. It reads the errno if exec fails.
 type starter struct{ socket *os.File }

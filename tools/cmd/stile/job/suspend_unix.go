@@ -82,8 +82,9 @@ func stopSelf(target int, by syscall.Signal, continued <-chan os.Signal) {
 	// SIGTTIN has its default action. SIGTSTP was caught, so it needs uncatch.
 	s := syscall.SIGTTIN
 	if !asksForTerminal(by) {
-		if restore := uncatch(syscall.SIGTSTP); restore != nil {
-			defer restore() // only after the signal has taken effect
+		restore, ok := uncatch(syscall.SIGTSTP)
+		defer restore() // only after the signal has taken effect
+		if ok {
 			s = syscall.SIGTSTP
 		}
 	}

@@ -31,14 +31,11 @@ func (s stopRight) signalAtClose(target int) error {
 // here. It reports whether that succeeded.
 func becomeSubreaper() bool { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil }
 
-// uncatch restores a signal's default action until restore is called. It returns
-// nil on failure. Go has no API for this once a signal has been caught.
-func uncatch(s syscall.Signal) (restore func()) {
+// uncatch gives a signal its default action until restore is called. Go has no API for this.
+func uncatch(s syscall.Signal) (restore func(), ok bool) {
 	var byDefault, before action
-	if !sigaction(s, &byDefault, &before) {
-		return nil
-	}
-	return func() { sigaction(s, &before, nil) }
+	ok = sigaction(s, &byDefault, &before)
+	return func() { sigaction(s, &before, nil) }, ok // after a failure, this call fails too
 }
 
 // action has more room than the kernel's struct sigaction needs, on every

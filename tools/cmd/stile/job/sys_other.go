@@ -15,7 +15,7 @@ func becomeSubreaper() bool { return false }
 
 // uncatch is not implemented here. Ctrl+Z stops stile with SIGTTIN, which only
 // changes the status that the shell shows.
-func uncatch(syscall.Signal) (restore func()) { return nil }
+func uncatch(syscall.Signal) (restore func(), ok bool) { return func() {}, false }
 
 // wasIgnored is not implemented here. Go's runtime preserves only an ignored
 // SIGHUP or SIGINT.

@@ -35,7 +35,7 @@ func processFrom(info *unix.KinfoProc) process {
 		parent:  int(info.Eproc.Ppid),
 		group:   int(info.Eproc.Pgid),
 		started: info.Proc.P_starttime.Nano(),
-		ignores: uint64(info.Proc.P_sigignore),
+		ignored: uint64(info.Proc.P_sigignore),
 		busy:    true, // so that all leftovers get a moment, as inputOf can't tell the readers
 	}
 }

@@ -65,7 +65,7 @@ func readStat(pid int) (process, error) {
 	}
 	// The program's name comes before these fields, and may contain any byte.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const state, parent, group, threads, started, ignores, exitCode = 0, 1, 2, 17, 19, 30, 49
+	const state, parent, group, threads, started, ignored, exitCode = 0, 1, 2, 17, 19, 30, 49
 	if len(fields) <= exitCode {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
@@ -74,7 +74,7 @@ func readStat(pid int) (process, error) {
 	p.busy = fields[state] == "R" || fields[state] == "D"
 	status, _ := strconv.ParseUint(fields[exitCode], 10, 32) // 0 tells nothing
 	p.signalled = syscall.WaitStatus(status).Signaled()
-	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started]+" "+fields[ignores], &p.parent, &p.group, &p.started, &p.ignores)
+	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started]+" "+fields[ignored], &p.parent, &p.group, &p.started, &p.ignored)
 	return p, err
 }
 

@@ -138,7 +138,7 @@ func (w *watchdog) act() bool {
 		return false
 	}
 	w.job.pinPresent()
-	_ = w.job.kill()                              // terminate or Run has reported a job of another user
+	w.job.kill()
 	w.beginEnding(machineTime().Add(time.Second)) // repeat it for processes that were forked meanwhile
 	return true
 }
