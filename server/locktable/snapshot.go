@@ -23,8 +23,8 @@ type Snapshot struct {
 	// For a merge: the table stood still at `at`, and the reader had the changes before `since`.
 	merge      bool
 	at, since  Time
-	partial    bool                // the reader still has them
-	newHolders map[*lockState]bool // the results of hasNewHolder
+	partial    bool                 // the reader still has them
+	newHolders *map[*lockState]bool // the results of hasNewHolder; a pointer keeps Snapshot comparable
 
 	locks, furtherGrants, waiters slab.Cursor
 
@@ -52,7 +52,7 @@ func (s *Shard) SnapshotForMerge(at, since Time, all bool) *Snapshot {
 	n := s.Snapshot()
 	n.merge, n.partial = true, !all
 	n.at, n.since = at, since
-	n.newHolders = map[*lockState]bool{}
+	n.newHolders = &map[*lockState]bool{}
 	return n
 }
 
@@ -136,10 +136,10 @@ func (n *Snapshot) hasNewHolder(s *Shard, lock *lockState) bool {
 	if s.holderCount(lock) == 1 {
 		return false
 	}
-	has, known := n.newHolders[lock]
+	has, known := (*n.newHolders)[lock]
 	if !known {
 		has = slices.ContainsFunc(slices.Collect(s.grants(lock)), func(g *grant) bool { return g.since >= n.since })
-		n.newHolders[lock] = has
+		(*n.newHolders)[lock] = has
 	}
 	return has
 }
