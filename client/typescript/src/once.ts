@@ -4,13 +4,14 @@ import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { COUNTED } from "./held.js";
 import { checkResult } from "./lazy.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
-import { type Every, type Period, periodAt } from "./period.js";
+import { CLOCKS_DIFFER_BY, type Every, type Period, periodAt } from "./period.js";
 
 const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
 const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
 const FAR_OFF = 30_000; // a record's clock that differs by more is reported
 const NOT_RECORDED = "the job ran, but that is not recorded";
+const LONGER_PERIOD = "the job is skipped by the record of a longer period";
 
 /** What `runOnce` found. */
 export type OnceResult =
@@ -93,7 +94,8 @@ export class Job<L extends JobLock> {
 			if (holder && record) {
 				this.checkClock(record, holder.expiresInMs);
 			}
-			if (record && record.until.getTime() > this.horizon) {
+			if (holder && record && record.until.getTime() > this.horizon) {
+				this.checkPeriod(record, holder.token);
 				return { outcome: "skipped", ...record };
 			}
 			if (holder && record) {
@@ -127,6 +129,22 @@ export class Job<L extends JobLock> {
 			`once "${this.key}": ${what}: ${cause}${otherCause}. Check the clocks of both machines`,
 			"once: check the clocks",
 		);
+	}
+
+	/**
+	 * Warns of a record that outlasts any that this call's period could have given. Its writer has fixed the period before `at`, and
+	 * both times come from the writer's clock, so a record of the same period never warns.
+	 */
+	private checkPeriod({ at, until }: { at: Date; until: Date }, token: bigint): void {
+		// The period of a much later year could end beyond the range of Date.
+		const isWellFormed = at.getUTCFullYear() <= 9999;
+		const isLonger = isWellFormed && until.getTime() > periodAt(this.every, at.getTime() + CLOCKS_DIFFER_BY).until;
+		if (!isLonger) {
+			return;
+		}
+		const command = `stile release --token ${token} -- '${this.key.replaceAll("'", "'\\''")}'`;
+		const what = `${LONGER_PERIOD}, or of another time zone, until ${until.toISOString()}`;
+		this.host.warn(`once "${this.key}": ${what}. To end that record, run: ${command}`, `once: ${LONGER_PERIOD}`);
 	}
 
 	/** Takes a held key for a job that is done, or under way. */

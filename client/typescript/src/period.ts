@@ -4,7 +4,7 @@ import { checkOptions, toMs } from "./options.js";
 
 const MINUTE = 60_000;
 const DAY = 86_400_000;
-const CLOCKS_DIFFER_BY = 5000;
+export const CLOCKS_DIFFER_BY = 5000;
 const MOST_DAYS = { day: 1, week: 7, month: 31 };
 
 /** A period that ends at midnight. A week begins on Monday. */

@@ -8,7 +8,7 @@ import type { Conn } from "../src/conn.js";
 import { LeaseLostError, StileError } from "../src/errors.js";
 import { Delivery, type Grant, Keep, type Notify } from "../src/held.js";
 import { Job, type JobHost, type JobLock } from "../src/once.js";
-import { parseMinutes, periodAt } from "../src/period.js";
+import { type Every, parseMinutes, periodAt } from "../src/period.js";
 import { Query } from "../src/query.js";
 import { LockTable } from "../src/table.js";
 import * as wire from "../src/wire.js";
@@ -360,4 +360,41 @@ test("a key that is granted shortly before the end of a period is for the next p
 	const job = new Job(faulty.host("a", 0), "job", { every: "minute", zone: "UTC" }, () => {}, {});
 	await play(faulty, 5000, job.run());
 	assert.equal(recordedUntil(faulty), 120_000);
+});
+
+/** Returns the warnings of a call at the time `at`, which finds a record with these times. */
+async function warningsOfSkip(every: Every, at: number, until: number, key = "job"): Promise<string[]> {
+	const faulty = new Faulty(() => 0);
+	const value = `once until=${new Date(until).toISOString()} at=${new Date(at).toISOString()} by=a`;
+	const host = { ...faulty.host("b", 0), wall: () => at, holder: async () => ({ token: 7n, value, expiresInMs: until - at }) };
+	assert.equal((await new Job(host, key, every, () => assert.fail("it ran"), {}).run()).outcome, "skipped");
+	return faulty.warnings;
+}
+
+test("a record of a longer period skips the job, with a warning that names the command to end it", async () => {
+	const [at, midnight] = [START + 10_000, START + 86_400_000];
+	for (const every of [60_000, { every: "minute" }, { every: "day", zone: "Asia/Tokyo" }] as const) {
+		assert.deepEqual(await warningsOfSkip(every, at, midnight, "-o'neil's"), [
+			`once "-o'neil's": the job is skipped by the record of a longer period, or of another time zone, until ` +
+				String.raw`2026-01-02T00:00:00.000Z. To end that record, run: stile release --token 7 -- '-o'\''neil'\''s'`,
+		]);
+	}
+	assert.equal((await warningsOfSkip(60_000, at, at + 65_001)).length, 1);
+	assert.deepEqual(await warningsOfSkip(60_000, at, at + 65_000), []);
+	assert.deepEqual(await warningsOfSkip({ every: "month" }, 8.64e15 - 10_000, 8.64e15), []);
+});
+
+test("a record of the same period gives no warning, also when the clocks change", async () => {
+	const roll = dice(3);
+	const zone = "Europe/Madrid";
+	const midnights = ["2026-03-28T23:00Z", "2026-10-24T22:00Z"].map(Date.parse); // of days with 23 and 25 hours
+	const periods: Every[] = [90_000, ...(["minute", "hour", "day", "week", "month"] as const).map((every) => ({ every, zone }))];
+	for (const every of periods) {
+		for (const granted of midnights.flatMap((midnight) => [-5000, -1, 0, roll(86_400) * 1000].map((ms) => midnight + ms))) {
+			const { until } = periodAt(every, granted);
+			for (const at of [granted, until - 6000].filter((at) => at >= granted && at < until - 5000)) {
+				assert.deepEqual(await warningsOfSkip(every, at, until), [], `${JSON.stringify(every)} at ${at}`);
+			}
+		}
+	}
 });
