@@ -28,7 +28,7 @@ const PAST_GRANTS = 1024;
 export interface Settings {
 	addresses: readonly Address[];
 	name: string;
-	/** The default name, by which a holder is recognized as this process. */
+	/** The default name of this process. The warning about a long wait tells if the holder has that name. */
 	processName?: string;
 	onlyListed: boolean;
 	/** How long a call retries while no server is active; undefined for the rule of SPEC.md 13.7. */

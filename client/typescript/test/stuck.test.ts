@@ -73,15 +73,20 @@ test("long waits are logged once, for ten keys at most", () => {
 	}
 });
 
-test("the own process is recognized by its name or its token", () => {
-	for (const name of ["me", "other"]) {
+test("only its token shows that the holder is this process, because a name may repeat", () => {
+	for (const [name, hasOwnToken, hint] of [
+		["me", true, "; the holder is this process"],
+		["other", true, "; the holder is this process"],
+		["me", false, "; the holder has the name of this process"],
+		["other", false, ""],
+	] as const) {
 		const world = new World(1, { processName: "me" });
 		const own = world.acquire("door");
 		world.run(10);
-		world.server(1).script = heldBy(name, name === "me" ? "7" : own.grant?.token);
+		world.server(1).script = heldBy(name, hasOwnToken ? own.grant?.token : "7");
 		world.acquire("door");
 		world.run(11_000);
-		assert.match(world.logs.join(), /; the holder is this process$/);
+		assert.deepEqual(world.logs, [`warn: still waiting for "door": held by ${name} for 12 s, 1 waiting${hint}`]);
 	}
 });
 
