@@ -193,7 +193,7 @@ export class Client implements AsyncDisposable {
 		if (onEvent !== undefined && typeof onEvent !== "function") {
 			throw new TypeError(`onEvent is ${inspect(onEvent)}: it must be a function`);
 		}
-		const emit = onEvent && guarded(onEvent, (message) => this.#driver.warn("onEvent failed", message));
+		const emit = onEvent && guarded(onEvent, (message, error) => this.#driver.warn("onEvent failed", message, error));
 		this.#emit = emit;
 		this.#maxHoldMs = toMaxHold(options.maxHoldMs);
 		const freeAfterExitMs = toExitDelay(options);
@@ -616,9 +616,12 @@ export class Client implements AsyncDisposable {
 				}
 				const isRepeated = mayPass && hasWarnedOfValues;
 				hasWarnedOfValues ||= mayPass;
-				if (!stop.aborted && !isRepeated) {
+				// Stopping ends an acquire and may lose the lock, but it does not explain another error of the work.
+				const isOfStopping = stop.aborted && (error === stop.reason || began === undefined || error instanceof StileError);
+				if (!isOfStopping && !isRepeated) {
 					const what = began === undefined ? "cannot lead" : "the term has ended";
-					this.#driver.warn(`lead: ${what}`, `lead "${key}": ${what}: ${messageOf(error)}`);
+					const isOfWork = began !== undefined && !(error instanceof LeaseLostError);
+					this.#driver.warn(`lead: ${what}`, `lead "${key}": ${what}: ${messageOf(error)}`, isOfWork ? error : undefined);
 				}
 			}
 			const pause = pauses.after(began === undefined ? undefined : monotonic() - began);

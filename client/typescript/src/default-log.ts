@@ -9,6 +9,7 @@ import { Writable } from "node:stream";
 import { debuglog } from "node:util";
 import { clearTimeout, monotonic, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
+import { isError, traceOf } from "./foreign.js";
 import type { Log } from "./log.js";
 
 const MAX_LINES = 1000;
@@ -20,7 +21,7 @@ interface Handle {
 }
 
 const debug = debuglog("stile-lock");
-const queue: { level: Level; message: string }[] = [];
+const queue: { level: Level; message: string; trace: string | undefined }[] = [];
 const waiters = new Set<() => void>();
 let dropped = 0;
 /** The number of lines that Node prints in the next tick. */
@@ -28,14 +29,15 @@ let printing = 0;
 /** Set while stderr has not taken the last line. */
 let blockedSince: number | undefined;
 
-export const defaultLog: Log = (level, message) => {
+export const defaultLog: Log = (level, message, error) => {
 	if (level !== "warn" && !debug.enabled) {
 		return;
 	}
+	const trace = isError(error) ? traceOf(error) : undefined;
 	if (blockedSince === undefined && queue.length === 0) {
-		print(level, message);
+		print(level, message, trace);
 	} else if (queue.length < MAX_LINES) {
-		queue.push({ level, message });
+		queue.push({ level, message, trace });
 	} else {
 		dropped++;
 	}
@@ -59,7 +61,7 @@ export function defaultLogWritten(): Promise<void> | undefined {
 	});
 }
 
-function print(level: Level, message: string): void {
+function print(level: Level, message: string, trace?: string): void {
 	let handle: Handle | undefined;
 	printing++;
 	// Node prints a warning in a tick of its own, which runs between these two.
@@ -69,7 +71,7 @@ function print(level: Level, message: string): void {
 	});
 	try {
 		if (level === "warn") {
-			process.emitWarning(message, "StileWarning");
+			process.emitWarning(message, { type: "StileWarning", detail: trace });
 		} else {
 			nextTick(() => debug("%s", message));
 		}
@@ -100,7 +102,7 @@ function printNext(): void {
 	blockedSince = undefined;
 	const line = queue.shift();
 	if (line) {
-		print(line.level, line.message);
+		print(line.level, line.message, line.trace);
 	} else if (dropped > 0) {
 		const message = `${dropped} log lines were dropped`;
 		dropped = 0;

@@ -17,8 +17,8 @@ export type StileEvent =
 export type Emit = (event: StileEvent) => void;
 
 /** Returns a function that calls the user's hook, and logs its errors. */
-export function guarded(hook: (event: StileEvent) => unknown, warn: (message: string) => void): Emit {
-	const failed = (error: unknown) => warn(`onEvent failed: ${messageOf(error)}`);
+export function guarded(hook: (event: StileEvent) => unknown, warn: (message: string, error: unknown) => void): Emit {
+	const failed = (error: unknown) => warn(`onEvent failed: ${messageOf(error)}`, error);
 	return (event) => {
 		try {
 			const result = hook(event);

@@ -1,15 +1,37 @@
 /** Objects that the package doesn't own: the user's signals, and errors of another realm or another copy of the package. */
 import { inspect, types } from "node:util";
 
+const MAX_TRACES = 10;
+
 /** Under Jest, the errors of Node's own modules are not instances of the test's `Error`. */
 export const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value);
 
+/** An error without a message, such as Node's for a name with several IP addresses, is described by its name. */
 export function messageOf(error: unknown): string {
 	try {
-		return isError(error) ? error.message : String(error);
+		return isError(error) ? error.message || error.name : String(error);
 	} catch {
 		return inspect(error); // such as an object without a prototype
 	}
+}
+
+/**
+ * Returns the stack trace of an error, and those of its cause and of the errors that it aggregates. Other properties are left out,
+ * because they may contain a request with its credentials.
+ */
+export function traceOf(error: unknown, seen = new Set<unknown>()): string {
+	if (!isError(error)) {
+		return messageOf(error);
+	}
+	seen.add(error);
+	const { stack, cause, errors } = error as Partial<AggregateError>;
+	let trace = stack ?? messageOf(error);
+	for (const inner of [cause, ...(Array.isArray(errors) ? errors : [])]) {
+		if (inner !== undefined && !seen.has(inner) && seen.size < MAX_TRACES) {
+			trace += `\nCaused by: ${traceOf(inner, seen)}`;
+		}
+	}
+	return trace;
 }
 
 /** Lets `instanceof` recognize these classes in a program that loads the package both as ESM and as CommonJS. */

@@ -3,12 +3,14 @@ import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
 import { SimilarWarnings } from "./similar.js";
 
-export type Log = (level: Level, message: string) => void;
+/** A warning about an error of the user's own code comes with that error. */
+export type Log = (level: Level, message: string, error?: unknown) => void;
 
 /** A logger that throws or rejects must not cost a lock, or end the process. */
-export function logSafely(log: Log, level: Level, message: string): void {
+export function logSafely(log: Log, level: Level, message: string, error?: unknown): void {
 	try {
-		const result: unknown = log(level, message);
+		// A logger such as console.log would print an argument that is undefined.
+		const result: unknown = error === undefined ? log(level, message) : log(level, message, error);
 		if (result) {
 			Promise.resolve(result).catch(() => {});
 		}
@@ -35,9 +37,9 @@ export class ClientLog {
 	constructor(private readonly logger: Log) {}
 
 	/** A warning about a single lock or call has a `text`, which is the same for all of them. */
-	write(level: Level, message: string, text?: string): void {
+	write(level: Level, message: string, text?: string, error?: unknown): void {
 		if (text === undefined || this.similar.admit(text, monotonic())) {
-			logSafely(this.logger, level, message);
+			logSafely(this.logger, level, message, error);
 		} else if (!this.timer) {
 			this.schedule();
 		}

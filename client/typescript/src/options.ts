@@ -50,7 +50,10 @@ export interface ConnectOptions {
 	 * lock come in the async context of the call that acquired it.
 	 */
 	onEvent?: ((event: StileEvent) => void) | undefined;
-	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
+	/**
+	 * Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. If `onEvent`
+	 * or the work of `lead` has thrown, the third argument is that error.
+	 */
 	log?: Log | undefined;
 }
 

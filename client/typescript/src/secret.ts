@@ -22,7 +22,11 @@ export function checkSecret(secret: unknown): string {
 /** Reads the secret for a new connection, so that it can be rotated. */
 export async function readSecret(secret: Exclude<Secret, string>): Promise<string> {
 	if (typeof secret === "function") {
-		return checkSecret((await secret()).split("\n", 1)[0]?.trim());
+		try {
+			return checkSecret((await secret()).split("\n", 1)[0]?.trim());
+		} catch (cause) {
+			throw new Error(`the function for the secret: ${messageOf(cause)}`, { cause });
+		}
 	}
 	try {
 		// `end` is inclusive, so one byte beyond the limit is read.

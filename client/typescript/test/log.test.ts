@@ -155,3 +155,25 @@ test("a pipe that takes one line and is full again doesn't stop the event loop",
 	assert.equal(said, "runs\n");
 	assert.deepEqual(await warnings(), lines);
 });
+
+test("the log gets the error of a leader's work, also while it stops, but not the request to stop", async () => {
+	await using server = await startTestServer();
+	const logged: unknown[][] = [];
+	await using locks = connect(server.address, { ...patient, log: (...line) => line[0] === "warn" && logged.push(line) });
+	const error = new Error("disk full");
+	for (const fails of [true, false]) {
+		const stop = new AbortController();
+		const work = ({ signal }: { signal: AbortSignal }) => {
+			stop.abort("enough");
+			throw fails ? error : signal.reason;
+		};
+		await assert.rejects(locks.lead("leader", work, { signal: stop.signal }), /enough/);
+	}
+	assert.deepEqual(logged, [["warn", 'lead "leader": the term has ended: disk full', error]]);
+});
+
+test("the reason for an address says that the function for the secret has thrown", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, secret: () => Promise.reject(new Error("fetch failed")) });
+	await assert.rejects(locks.acquire("door"), /: the function for the secret: fetch failed/);
+});

@@ -157,3 +157,25 @@ test("a process that exits at once after a detach has released its claim", async
 	await run(server.address, `(await locks.resume("${key}", "${token}")).detach(); process.exit();`);
 	assert.ok((await locks.resume(key, token)).held);
 });
+
+test("the default log shows where the work of lead or the hook has thrown, and why", async () => {
+	await using server = await startTestServer();
+	const { stderr } = await run(
+		server.address,
+		`function openSocket() { return new RangeError("no port"); }
+		function runTasks() {
+			const cause = new AggregateError([openSocket()]);
+			const error = Object.assign(new Error("fetch failed", { cause }), { password: "sesame" });
+			cause.cause = error;
+			throw error;
+		}
+		function countEvent() { throw new TypeError(); }
+		const other = connect("${server.address}", { retryForMs: 60_000, onEvent: countEvent });
+		await other.lead("leader", () => { void other.close(); runTasks(); });`,
+	);
+	assert.match(stderr, /StileWarning: lead "leader": the term has ended: fetch failed\nError: fetch failed\n +at runTasks /);
+	assert.match(stderr, /\nCaused by: AggregateError.*\nCaused by: RangeError: no port\n +at openSocket /s);
+	assert.match(stderr, /StileWarning: onEvent failed: TypeError\nTypeError.*\n +at countEvent /);
+	assert.equal(stderr.match(/\bError: fetch failed/g)?.length, 1);
+	assert.doesNotMatch(stderr, /sesame/);
+});
