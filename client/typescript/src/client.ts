@@ -680,6 +680,7 @@ export class Client implements AsyncDisposable {
 			wall: () => Date.now(),
 			monotonic,
 			warn: (message: string, text: string) => this.#driver.warn(text, message),
+			warnOfLazyResult: (warning: string) => this.#driver.warnOfLazyResult(key, warning),
 			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
 			holder: () => this.holder(key, { signal }),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.

@@ -53,6 +53,7 @@ export class Driver {
 	private stopping: Promise<unknown> | undefined;
 	private isStopped = false;
 	private readonly log: ClientLog;
+	private readonly lazyWarnings = new Set<string>();
 	/** The calls of the user's hook that wait until all work is told. */
 	private readonly reports: (() => void)[] = [];
 	/** Whether the machine's callbacks, the hook or the log are running. These may call the client. */
@@ -147,6 +148,14 @@ export class Driver {
 	warn(text: string, message: string, error?: unknown): void {
 		this.machine.log("warn", message, text, error);
 		this.runReports();
+	}
+
+	/** Warns once of each kind of lazy result, because the work returns one in every call. */
+	warnOfLazyResult(key: string, warning: string): void {
+		if (!this.lazyWarnings.has(warning)) {
+			this.lazyWarnings.add(warning);
+			this.warn(warning, `lock "${key}": ${warning}`);
+		}
 	}
 
 	releaseFailed(error: unknown): void {

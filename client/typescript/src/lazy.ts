@@ -2,6 +2,9 @@
 import { types } from "node:util";
 
 const REMEDY = "Iterate it inside the work and return an array, or call acquire inside the generator";
+const UNPROTECTED = "and the lock does not cover what that does later";
+const OBSERVABLE = `the work returned an Observable, ${UNPROTECTED}. Await it inside the work, for example with lastValueFrom`;
+const STREAM = `the work returned a stream or another async iterable, ${UNPROTECTED}. Read it to its end inside the work`;
 
 /** Refuses a missing function, or a generator function, before the call waits for its lock. */
 export function checkWork(work: unknown): void {
@@ -13,20 +16,43 @@ export function checkWork(work: unknown): void {
 	}
 }
 
-/** Refuses the generator that an ordinary function has returned. */
-export function checkResult(result: unknown): void {
-	if (isGenerator(result)) {
+/**
+ * Refuses the generator that an ordinary function has returned. Returns the warning for another lazy result, which a program may
+ * return on purpose (SPEC.md 13.33).
+ */
+export function checkResult(result: unknown): string | undefined {
+	if (!isRealObject(result)) {
+		return undefined;
+	}
+	const isAsyncIterable = Symbol.asyncIterator in result;
+	if ((isAsyncIterable || Symbol.iterator in result) && isGenerator(result)) {
 		throw new TypeError(`the work returned a generator, which would run after the lock was released. ${REMEDY}`);
 	}
+	if ("subscribe" in result && isObservable(result)) {
+		return OBSERVABLE;
+	}
+	return isAsyncIterable ? STREAM : undefined;
 }
 
 /** Also recognizes what a compiler makes of a generator for an older target. The iterator of a collection has no `throw`. */
 export function isGenerator(value: unknown): boolean {
-	// A proxy, such as a mock, may claim to have every method.
-	if (typeof value !== "object" || value === null || types.isProxy(value)) {
+	if (!isRealObject(value)) {
 		return false;
 	}
 	const isIterable = Symbol.iterator in value || Symbol.asyncIterator in value;
-	const hasMethod = (name: string) => typeof Reflect.get(value, name) === "function";
-	return isIterable && hasMethod("throw") && hasMethod("next") && hasMethod("return");
+	return isIterable && hasMethod(value, "throw") && hasMethod(value, "next") && hasMethod(value, "return");
+}
+
+/** A store or a client of a message broker has no `forEach`. A Subject has `next`, and a subscription starts no work in it. */
+function isObservable(value: object): boolean {
+	return hasMethod(value, "subscribe") && hasMethod(value, "forEach") && !hasMethod(value, "next");
+}
+
+/** A proxy, such as a mock, may claim to have every method. */
+function isRealObject(value: unknown): value is object {
+	return typeof value === "object" && value !== null && !types.isProxy(value);
+}
+
+function hasMethod(value: object, name: string): boolean {
+	return typeof Reflect.get(value, name) === "function";
 }

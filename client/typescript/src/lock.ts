@@ -137,6 +137,11 @@ export class Lock implements AsyncDisposable {
 		});
 	}
 
+	/** @internal */
+	get firstKey(): string {
+		return this.key;
+	}
+
 	/**
 	 * Whether the user has released or detached the lock.
 	 *
@@ -310,6 +315,7 @@ export class Lock implements AsyncDisposable {
 }
 
 type Held = Pick<Lock, "held" | "signal" | "release"> & {
+	readonly firstKey: string;
 	readonly lossAtRelease: LeaseLostError | undefined;
 	endBlock(): Promise<void>;
 };
@@ -335,7 +341,10 @@ export async function runAndRelease<L extends Held, T>(
 			await lock.release(); // throws: the event loop was blocked since the grant
 		}
 		result = await work(lock);
-		checkResult(result);
+		const warning = checkResult(result);
+		if (warning) {
+			driver.warnOfLazyResult(lock.firstKey, warning);
+		}
 	} catch (error) {
 		// The error may end the process, so the release has to leave first.
 		await driver.within(RELEASE_WAIT, release(lock)).catch(() => {});

@@ -40,6 +40,11 @@ export class LockSet implements AsyncDisposable {
 	}
 
 	/** @internal */
+	get firstKey(): string {
+		return this.#locks[0]?.key ?? "";
+	}
+
+	/** @internal */
 	get lossAtRelease(): LeaseLostError | undefined {
 		return this.#locks.find((lock) => lock.lossAtRelease)?.lossAtRelease;
 	}

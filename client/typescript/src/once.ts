@@ -38,6 +38,7 @@ export interface JobHost<L extends JobLock> {
 	monotonic(): number;
 	/** `text` is the same for every job. */
 	warn(message: string, text: string): void;
+	warnOfLazyResult(warning: string): void;
 	sleep(ms: number): Promise<void>;
 	holder(): Promise<{ token: bigint; value: string | undefined; expiresInMs: number } | null>;
 	acquire(key: string, options: AcquireOptions): Promise<L>;
@@ -217,7 +218,10 @@ export class Job<L extends JobLock> {
 			await lock.release(); // throws: the lock was lost while the maximum was checked
 		}
 		signal?.throwIfAborted();
-		checkResult(await this.work(lock));
+		const warning = checkResult(await this.work(lock));
+		if (warning) {
+			this.host.warnOfLazyResult(warning);
+		}
 		signal?.throwIfAborted(); // a job that was asked to stop may have done half of its work
 	}
 

@@ -129,6 +129,7 @@ class Faulty {
 			wall: () => START + world.now + skew,
 			monotonic: () => world.now,
 			warn: (message) => this.warnings.push(message),
+			warnOfLazyResult: assert.fail,
 			sleep: (ms) => this.sleep(ms),
 			remove: (token) =>
 				this.call((notify) => new Delivery(machine, "R", "job", String(token), undefined, notify).start(world.now)).catch(
