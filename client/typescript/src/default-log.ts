@@ -9,7 +9,7 @@ import { Writable } from "node:stream";
 import { debuglog } from "node:util";
 import { clearTimeout, monotonic, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
-import { isError, traceOf } from "./foreign.js";
+import { traceOf } from "./foreign.js";
 import type { Log } from "./log.js";
 
 const MAX_LINES = 1000;
@@ -33,7 +33,7 @@ export const defaultLog: Log = (level, message, error) => {
 	if (level !== "warn" && !debug.enabled) {
 		return;
 	}
-	const trace = isError(error) ? traceOf(error) : undefined;
+	const trace = typeof error === "object" ? traceOf(error) : undefined;
 	if (blockedSince === undefined && queue.length === 0) {
 		print(level, message, trace);
 	} else if (queue.length < MAX_LINES) {

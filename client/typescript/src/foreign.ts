@@ -20,10 +20,10 @@ export function messageOf(error: unknown): string {
  * because they may contain a request with its credentials.
  */
 export function traceOf(error: unknown, seen = new Set<unknown>()): string {
-	if (!isError(error)) {
-		return messageOf(error);
-	}
 	seen.add(error);
+	if (!isError(error)) {
+		return inspect(error, { depth: 0 });
+	}
 	const { stack, cause, errors } = error as Partial<AggregateError>;
 	let trace = stack ?? messageOf(error);
 	for (const inner of [cause, ...(Array.isArray(errors) ? errors : [])]) {

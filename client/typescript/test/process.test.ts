@@ -164,7 +164,7 @@ test("the default log shows where the work of lead or the hook has thrown, and w
 		server.address,
 		`function openSocket() { return new RangeError("no port"); }
 		function runTasks() {
-			const cause = new AggregateError([openSocket()]);
+			const cause = new AggregateError([openSocket(), { status: 503 }]);
 			const error = Object.assign(new Error("fetch failed", { cause }), { password: "sesame" });
 			cause.cause = error;
 			throw error;
@@ -175,6 +175,7 @@ test("the default log shows where the work of lead or the hook has thrown, and w
 	);
 	assert.match(stderr, /StileWarning: lead "leader": the term has ended: fetch failed\nError: fetch failed\n +at runTasks /);
 	assert.match(stderr, /\nCaused by: AggregateError.*\nCaused by: RangeError: no port\n +at openSocket /s);
+	assert.match(stderr, /\nCaused by: \{ status: 503 \}\n/);
 	assert.match(stderr, /StileWarning: onEvent failed: TypeError\nTypeError.*\n +at countEvent /);
 	assert.equal(stderr.match(/\bError: fetch failed/g)?.length, 1);
 	assert.doesNotMatch(stderr, /sesame/);
