@@ -72,7 +72,8 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 //
 // The record has times of the wall clock, so the machines' clocks must agree within 5
 // seconds. If a record shows a clock that is off by more than 30 seconds, the [Logger]
-// gets a warning with the attribute clock_offset.
+// gets a warning with the attribute clock_offset. If the job is skipped by the record of a
+// longer period, it gets one with the attribute command, which ends that record.
 //
 // A call that finds the key held waits for it for 5 seconds, so that a job that
 // starts every 24 hours is not skipped because it starts a little earlier than the
@@ -98,7 +99,7 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 // also after ctx has ended. If fn releases its own lock, the period stays open, with a warning.
 func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
 	called := time.Now()
-	o := once{c: c, key: key, called: called, start: called, until: period.End(called)}
+	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
 	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
@@ -116,15 +117,16 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	if l == nil {
 		return result, err
 	}
-	o.planPeriod(period, c.driver.TimeOf(l.grant.GrantedAt()))
-	result.Ran, err = o.run(ctx, l, period, fn)
+	o.planPeriod(c.driver.TimeOf(l.grant.GrantedAt()))
+	result.Ran, err = o.run(ctx, l, fn)
 	return result, err
 }
 
 // once is one call of RunOnce (SPEC.md 13.23).
 type once struct {
-	c   *Client
-	key string
+	c      *Client
+	key    string
+	period Period
 	params
 	called   time.Time
 	logged   bool      // who is in its way
@@ -139,12 +141,12 @@ type once struct {
 // planPeriod sets the end of the period when the key is granted. An aligned period is computed anew,
 // because the record of a machine whose clock is ahead ends early. A wait must not shorten a
 // duration, and the time that a grant takes must not add up over the periods.
-func (o *once) planPeriod(period Period, granted time.Time) {
-	if period.aligned() {
-		o.until = period.End(time.Now())
+func (o *once) planPeriod(granted time.Time) {
+	if o.period.aligned() {
+		o.until = o.period.End(time.Now())
 		return
 	}
-	o.until = period.End(later(o.start, granted.Add(-min(period.every/100, time.Second))))
+	o.until = o.period.End(later(o.start, granted.Add(-min(o.period.every/100, time.Second))))
 }
 
 // checkClock compares a record's end with its lease, which the server counts on its own clock.
@@ -159,6 +161,19 @@ func (o *once) checkClock(record OnceResult, lease time.Duration) {
 		text += ", unless the servers were away for so long"
 	}
 	o.c.warn(slog.LevelWarn, o.key, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
+}
+
+// checkPeriod warns of a record that outlasts any that this call's period gives. Both of its times
+// come from one clock, so the clock of this machine does not count.
+func (o *once) checkPeriod(record OnceResult, token uint64) {
+	latest := o.period.End(record.At.Add(clocksAgree))
+	if record.At.IsZero() || !record.Until.After(latest) {
+		return
+	}
+	quoted := strings.ReplaceAll(o.key, "'", `'\''`)
+	command := fmt.Sprintf("stile release --token %d -- '%s'", token, quoted)
+	o.c.warn(slog.LevelWarn, o.key, "stile: the job is skipped by the record of a longer period, or of another time zone. To end that record, run the command",
+		"key", o.key, "until", record.Until, "token", token, "command", command)
 }
 
 // decide returns the lock if the job is to run here, or else why not.
@@ -218,6 +233,7 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 		}
 		o.checkClock(record, h.Left)
 		if record.Until.After(o.horizon) {
+			o.checkPeriod(record, h.Token)
 			return record, nil
 		}
 		o.start = later(o.start, record.Until)

@@ -11,7 +11,7 @@ import (
 )
 
 // run is the block of a job. It ends the lock when fn has returned or panicked.
-func (o *once) run(ctx context.Context, l *Lock, period Period, fn func(ctx context.Context, lock *Lock) error) (ran bool, err error) {
+func (o *once) run(ctx context.Context, l *Lock, fn func(ctx context.Context, lock *Lock) error) (ran bool, err error) {
 	work, endWork := context.WithCancelCause(ctx)
 	o.c.step(func(m *machine.Machine) {
 		l.attach(endWork)
@@ -26,7 +26,7 @@ func (o *once) run(ctx context.Context, l *Lock, period Period, fn func(ctx cont
 		}
 		err = joined(err, l.Release(context.Background()))
 	}()
-	err = o.c.checkLongest(work, o.key, period.needs(time.Until(o.until)), o.Share != 0)
+	err = o.c.checkLongest(work, o.key, o.period.needs(time.Until(o.until)), o.Share != 0)
 	if err != nil {
 		return false, err
 	}

@@ -127,6 +127,28 @@ func TestOnceIsNotRecorded(t *testing.T) {
 	long.end(t, 20*time.Second).result().want(t, 123, "the job ran, but that is not recorded")
 }
 
+func TestOnceNamesTheCommandThatEndsALongerPeriod(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	const key = "-it's;$HOME"
+	once := func(period string) result {
+		return run(t, n.env(), "once", "--every", period, "--", key, "--", "echo", "ran")
+	}
+	once("24h").want(t, 0)
+	same := once("24h")
+	if same.stdout+same.stderr != "" {
+		t.Errorf("the same period gives %+v; want no output", same)
+	}
+	shorter := once("minute")
+	shorter.want(t, 0, "the record of a longer period")
+	_, command, _ := strings.Cut(shorter.stderr, "run: stile ")
+	run(t, n.env(), "lock", "other", "--", "sh", "-c", `"$0" `+command, stile).want(t, 0)
+	again := once("minute")
+	if shorter.stdout != "" || again.stdout != "ran\n" {
+		t.Errorf("the job gives %+v, and after the printed command %+v; want it to run only then", shorter, again)
+	}
+}
+
 func TestOnceWarnsOfAClock(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -31,7 +31,7 @@ func (*onceCommand) Help() string {
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
     */15 * * * * stile once sync --every 15minutes -- /usr/local/bin/sync
 
-When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds.
+When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds. After you shorten the period, the old record still counts: stile warns, and prints the command that ends it.
 
 If the command fails, the next machine that asks runs it again. If the machine dies during the run, another machine can take over when the lease has expired. By default, however, the other machines wait for only 5 seconds, so usually none is left to take over. With --wait 1h they wait for an hour, but at most for half of the remaining period. A command that hangs blocks all other machines, so limit its time with --max-hold.
 
