@@ -7,7 +7,7 @@ use humantime::{format_rfc3339_millis, parse_rfc3339};
 
 use crate::acquire::unless_busy;
 use crate::machine::DELIVER_FOR;
-use crate::period::{Span, earliest_start};
+use crate::period::{SKEW, Span, earliest_start};
 use crate::release::release_after;
 use crate::scoped::{unless, until_lost};
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
@@ -240,6 +240,22 @@ impl Acquire {
         is_far_off
     }
 
+    /// Warns of a record that outlasts any that this call's period gives. Both of its times come
+    /// from one clock, so the clock of this machine does not count.
+    async fn warn_of_longer_period(&self, record: &Record, token: u64, period: &Period) {
+        let latest = period.span(record.at + SKEW, None);
+        if latest.is_ok_and(|latest| record.until > latest.until) {
+            let warning = format!(
+                "once {:?}: the job is skipped by the record of a longer period, or of another \
+                 time zone (until {}). To end that record, run: stile release --token {token} -- '{}'",
+                self.key,
+                format_rfc3339_millis(record.until),
+                self.key.replace('\'', r"'\''"),
+            );
+            self.client.shared().warn(warning).await;
+        }
+    }
+
     /// The period of a duration begins no sooner than the end of a record that the call waits for.
     async fn await_turn(&self, span: &mut Span, period: &Period) -> Result<Turn> {
         if self.options.is_shared() {
@@ -263,7 +279,8 @@ impl Acquire {
                 has_warned = self.warn_of_clock(record, holder.lease).await;
             }
             match holder.map(|holder| (holder.token, record)) {
-                Some((_, Some(record))) if record.until > span.horizon => {
+                Some((token, Some(record))) if record.until > span.horizon => {
+                    self.warn_of_longer_period(&record, token, period).await;
                     return Ok(Turn::Skipped(record));
                 }
                 Some((token, Some(record))) => {

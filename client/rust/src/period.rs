@@ -9,7 +9,7 @@ use crate::Result;
 use crate::acquire::validate_duration;
 
 /// Covers the differences between the clocks and the start times of machines.
-const SKEW: Duration = Duration::from_secs(5);
+pub(crate) const SKEW: Duration = Duration::from_secs(5);
 
 /// The most time that the period of a duration may begin before the grant of its key.
 const MAX_GRANT_DELAY: Duration = Duration::from_secs(1);

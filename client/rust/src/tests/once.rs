@@ -219,7 +219,7 @@ async fn record_from_a_clock_that_is_far_off_is_reported_once() {
     {
         let (cluster, client) = Cluster::start().await;
         let until = wall_time() - HOUR + ms((3600 + until) as u64 * 1000);
-        let record = Record { by: "backup@host:17".into(), at: wall_time(), until };
+        let record = Record { by: "backup@host:17".into(), at: until - ms(60_000), until };
         let lock = client.acquire("report").await.unwrap();
         lock.leave(ms(lease * 1000), Some(record.encode())).await.unwrap();
         warnings();
@@ -227,6 +227,26 @@ async fn record_from_a_clock_that_is_far_off_is_reported_once() {
         let warnings = warnings();
         assert_eq!(warnings.len(), usize::from(is_far), "{warnings:?} after {}", cluster.ops());
         assert!(warnings.iter().all(|warning| warning.contains("backup@host:17")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_of_a_longer_period_is_reported_with_the_command_that_ends_it() {
+    for (written, is_longer) in [(60_000, false), (65_000, false), (66_000, true)] {
+        let (_cluster, client) = Cluster::start().await;
+        let request = || client.acquire("o'clock");
+        let (at, until) = (wall_time(), wall_time() + ms(written));
+        let record = Record { by: "backup@host:17".into(), at, until };
+        let lock = request().await.unwrap();
+        let command = format!(r"stile release --token {} -- 'o'\''clock'", lock.token());
+        lock.leave(ms(written), Some(record.encode())).await.unwrap();
+        sleep(ms(30_000)).await;
+        warnings();
+        let outcome = request().run_once(ms(60_000), nothing).await;
+        assert!(matches!(outcome, Ok(Outcome::Skipped(_))), "{outcome:?}");
+        let warnings = warnings();
+        assert_eq!(warnings.len(), usize::from(is_longer), "{warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.ends_with(&command)), "{warnings:?}");
     }
 }
 
