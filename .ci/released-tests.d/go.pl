@@ -25,6 +25,9 @@ s/^\t+for _, s := range c\.endpoints \{\n\t+s\.conn\.value = true\n\t+\}\n//m;
 s/^\t+third := c\.addEndpoint.*\n//m;
 s/^\t"github.com\/stile-lock\/stile\/client\/internal\/memnet"\n//m unless /memnet\./;
 
+# A name does not prove that the holder is this process (SPEC.md 13.27).
+s/defaultName\(\), one, 1, "the holder \Kis this process/has the name of this process/;
+
 # The tests of client/internal/machine have these cases.
 s/^\t+if len\(c\.unawaited\) > 0 \{\n.*\n\t+\}\n//m;
 s/\n^func Test(?:RedirectPause|RetryPause|TooManyCalls)\b.*?^\}\n//msg;

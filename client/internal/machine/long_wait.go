@@ -72,8 +72,11 @@ func (w *longWaits) ask(key string) {
 // WarnOfWait logs who is in the way of a call for key.
 func (m *Machine) WarnOfWait(key string, h *Holder) {
 	text := protocol.Holding{By: h.By, HeldFor: h.HeldFor, Waiting: h.Waiting}.String()
-	if m.keys.of[key].find(h.Token) != nil || h.By == m.settings.DefaultName {
+	switch {
+	case m.keys.of[key].find(h.Token) != nil:
 		text += "; the holder is this process"
+	case h.By == m.settings.DefaultName: // another container may have the same host name and process id
+		text += "; the holder has the name of this process"
 	}
 	m.warn(key, "stile: still waiting", "key", key, "holder", text)
 }

@@ -67,6 +67,19 @@ async fn long_wait_warns_once_for_each_key() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn holder_with_the_same_default_name_may_be_another_process() {
+    let (cluster, client) = telling_of_holders().await;
+    let name = client.shared().lock().machine.name().to_owned();
+    cluster.state().holding = format!(" held=10 by={name}").leak();
+    let other = cluster.connect(Client::builder(ADDRESSES)).await;
+    let _lock = other.acquire("door").await.unwrap();
+    tokio::spawn(client.acquire("door").into_future());
+    sleep(ms(11_000)).await;
+    let holder = format!("held by {name} for 10 s; the holder has the name of this process");
+    assert_eq!(warnings(), [format!("acquire \"door\": still waiting: {holder}")]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn long_waits_ask_at_most_ten_questions() {
     let (cluster, client) = telling_of_holders().await;
     let locks = client.acquire_all((0..15).map(|key| key.to_string())).await.unwrap();

@@ -63,9 +63,16 @@ impl Machine {
         let (Some(call), Some(holding)) = (self.acquires.get(&waiter), &holder.holding) else {
             return;
         };
-        let is_own = holding.by() == Some(&self.settings.default_name)
-            || self.grants.values().any(|own| own.lease.token == holder.token && !own.is_detached);
-        let remark = if is_own { "; the holder is this process" } else { "" };
+        let is_own =
+            self.grants.values().any(|own| own.lease.token == holder.token && !own.is_detached);
+        let remark = if is_own {
+            "; the holder is this process"
+        } else if holding.by() == Some(&self.settings.default_name) {
+            // Another container may have the same host name and process id.
+            "; the holder has the name of this process"
+        } else {
+            ""
+        };
         let message = format!("acquire {:?}: still waiting: {holding}{remark}", call.key);
         self.log(log::Level::Warn, message);
     }
