@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"log/slog"
+	"runtime/debug"
 	"strconv"
 	"time"
 
@@ -70,7 +71,7 @@ func (c *Client) tell(ctx context.Context, e Event) {
 	defer func() {
 		reason := recover()
 		if reason != nil {
-			c.warn(slog.LevelError, e.Key, "stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason)
+			c.warn(slog.LevelError, e.Key, "stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason, "stack", string(debug.Stack()))
 		}
 	}()
 	c.cfg.onEvent(ctx, e)

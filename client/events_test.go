@@ -103,7 +103,7 @@ func TestPanicOfTheHookIsLogged(t *testing.T) {
 		var log strings.Builder
 		c := w.client("n0:5625", Logger(slog.New(slog.NewTextHandler(&log, nil))), OnEvent(func(context.Context, Event) { panic("oops") }))
 		check(t, c.Do(bg, "k", noWork))
-		if strings.Count(log.String(), "reason=oops") != 2 {
+		if strings.Count(log.String(), "reason=oops") != 2 || !strings.Contains(log.String(), "TestPanicOfTheHookIsLogged.func") {
 			t.Errorf("the log is %q", log.String())
 		}
 	})

@@ -149,7 +149,10 @@ impl Acquire {
                 Ok(term) => {
                     let (began, work) = (self.client.now(), work.clone());
                     let warning = match unless(term.lost(), async { work(&term).await }).await {
-                        Ok(Err(error)) => Some(format!("leader of {:?} failed: {error}", self.key)),
+                        // The alternate form of an `anyhow` error has its causes.
+                        Ok(Err(error)) => {
+                            Some(format!("leader of {:?} failed: {error:#}", self.key))
+                        }
                         _ => None,
                     };
                     if self.client.now() - began > MAX_LEAD_PAUSE {

@@ -152,6 +152,18 @@ async fn leader_stops_before_its_lease_ends_and_leads_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn warning_about_a_failed_leader_has_the_causes() {
+    let (_cluster, client) = Cluster::start().await;
+    // It behaves as an error of `anyhow`.
+    let error = std::fmt::from_fn(|f| {
+        f.write_str(if f.alternate() { "no report: disk full" } else { "no report" })
+    });
+    warnings();
+    timeout(ms(50), client.acquire("chair").lead(async |_| Err(&error))).await.unwrap_err();
+    assert_eq!(warnings(), ["leader of \"chair\" failed: no report: disk full"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn leader_that_keeps_failing_backs_off() {
     let (_cluster, client) = Cluster::start().await;
     let (start, tenths) = (Instant::now(), RefCell::new(Vec::new()));
