@@ -1,16 +1,18 @@
 //! Opens connections: the secret, the lookup, TCP and TLS (SPEC.md 13.2).
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
+use tokio::runtime::Handle;
+use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
 use crate::address::Address;
@@ -70,9 +72,8 @@ impl<T: Clone + Send + 'static> Jobs<T> {
         name: &str,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let run = async || match timeout(PREPARE_FOR, spawn_blocking(work)).await {
-            Ok(Ok(result)) => result.map_err(|error| error.to_string()),
-            Ok(Err(panic)) => Err(panic.to_string()),
+        let run = async || match timeout(PREPARE_FOR, detached(work)).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
             Err(_) => Err("no result within 30 seconds".into()),
         };
         let result = self.join(name).get_or_init(run).await.clone();
@@ -86,6 +87,29 @@ impl<T: Clone + Send + 'static> Jobs<T> {
         jobs.insert(name.into(), Arc::downgrade(&job));
         job
     }
+}
+
+/// Runs a function that may hang. The program's runtime would wait for `spawn_blocking` when it is
+/// dropped, and so keep a finished program from exiting (SPEC.md 13.31).
+async fn detached<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (sender, result) = oneshot::channel();
+    let runtime = Handle::current();
+    let run = move || {
+        // A source of secrets may use the runtime.
+        let _context = runtime.enter();
+        let result = catch_unwind(AssertUnwindSafe(work));
+        _ = sender.send(result.unwrap_or_else(|panic| Err(error_of(&*panic))));
+    };
+    spawn_thread("stile-lock-dial", Box::new(run))?;
+    result.await.map_err(io::Error::other)?
+}
+
+fn error_of(panic: &(dyn Any + Send)) -> io::Error {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+    io::Error::other(format!("panicked with message {:?}", message.unwrap_or_default()))
 }
 
 #[derive(Clone, Default)]
@@ -150,10 +174,10 @@ async fn on_other_thread<T: Send + 'static>(
     work: impl Future<Output = io::Result<T>> + Send + 'static,
 ) -> io::Result<T> {
     // Dropping this future drops the sender, which ends the work.
-    let (_sender, dropped) = tokio::sync::oneshot::channel::<()>();
-    let runtime = tokio::runtime::Handle::current();
+    let (_sender, dropped) = oneshot::channel::<()>();
+    let runtime = Handle::current();
     let run = move || runtime.block_on(crate::scoped::unless(dropped, work));
-    spawn_blocking(run).await?.map_err(|_| io::ErrorKind::Interrupted)?
+    tokio::task::spawn_blocking(run).await?.map_err(|_| io::ErrorKind::Interrupted)?
 }
 
 impl Dial for Tcp {

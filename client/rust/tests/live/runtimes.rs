@@ -1,11 +1,13 @@
 //! Runtimes that are blocked, gone, or on another thread.
 
+use std::sync::{Mutex, mpsc};
 use std::thread;
 
 use stile_lock::{Builder, ErrorKind, Lock};
 use tokio::runtime::{self, Runtime};
+use tokio::sync::oneshot;
 
-use crate::support::{HOUR, Node};
+use crate::support::{HOUR, Node, PATIENCE};
 
 /// Returns a runtime that stands still outside `block_on`.
 fn single_threaded() -> Runtime {
@@ -40,6 +42,32 @@ fn guard_dropped_at_the_end_of_main_is_released() {
         drop(lock_on(&runtime, builder));
         drop(runtime);
         node.assert_released("door");
+    }
+}
+
+/// The lookup of a name runs in the same way as a source of secrets.
+#[test]
+fn runtime_ends_while_a_dial_hangs() {
+    let node = Node::start();
+    for (runtime, builder) in setups(&node) {
+        let (begins, begun) = oneshot::channel();
+        let (_ends, ended) = mpsc::channel::<()>();
+        let hang = Mutex::new(Some((begins, ended)));
+        let builder = builder.secret_with(move || {
+            if let Some((begins, ended)) = hang.lock().unwrap().take() {
+                begins.send(runtime::Handle::try_current().is_ok()).unwrap();
+                _ = ended.recv();
+            }
+            Ok("sesame".into())
+        });
+        runtime.spawn(async move { builder.connect().await });
+        assert!(runtime.block_on(begun).unwrap(), "the source of secrets has no runtime");
+        let (drops, dropped) = mpsc::channel();
+        thread::spawn(move || {
+            drop(runtime);
+            drops.send(())
+        });
+        dropped.recv_timeout(PATIENCE).expect("the runtime waits for the dial");
     }
 }
 

@@ -61,6 +61,13 @@ fn tls_checks_the_name_of_the_server() {
 }
 
 #[test]
+fn panic_of_a_source_of_secrets_is_named() {
+    let node = Node::start();
+    let builder = Client::builder(&node.address).secret_with(|| panic!("the vault is sealed"));
+    assert_outcome(&builder.connect_blocking().unwrap(), "the vault is sealed");
+}
+
+#[test]
 fn slow_secret_is_awaited_and_shared() {
     let (node, calls) = (Node::start(), Arc::new(AtomicU32::new(0)));
     let counter = Arc::clone(&calls);
