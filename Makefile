@@ -29,6 +29,7 @@
 #   make vulnerabilities   govulncheck on all Go modules; it needs the internet
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make java-versions     the Java client, built and tested with its oldest and newest JDK
+#   make rust-versions     the Rust client's tests with the Rust of the PATH; GitHub runs them with the oldest and the newest
 #   make sim          the simulator, without and with a quorum, and its long runs: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
 #                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout);
@@ -182,6 +183,11 @@ client-typescript: build
 
 client-java: build
 	client/java/check
+
+# Without the linter, whose findings change with each version.
+.PHONY: rust-versions
+rust-versions: build
+	cd client/rust && MAKEFLAGS= cargo test -q --all-features --target-dir '$(RUST_TARGET)'
 
 client-rust: export CARGO_TARGET_DIR = $(RUST_TARGET)
 client-rust: build
