@@ -13,13 +13,13 @@ import { Lifelines } from "./lifeline.js";
 import { LifelineSocket } from "./lifeline-socket.js";
 import { ClientLog, type Log } from "./log.js";
 import { Machine, type Settings } from "./machine.js";
+import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
 import { Timer } from "./timers.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
-const PREPARE_WITHIN = 30_000; // for the lookup of a name, for the secret and for the certificates
 const LONGEST_SLEEP = 3_600_000;
 
 /** The sockets of a connection. Without TLS they are the same. */
@@ -37,8 +37,11 @@ export class Driver {
 	tls: tls.ConnectionOptions | undefined;
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
-	/** The lookups, by name, and the readings of the secret and the certificates that are under way. Dials share them. */
-	private readonly pending = new Map<string, Promise<unknown>>();
+	private readonly preparations = new Preparations({
+		isUrgent: () => this.isAlive || this.machine.pool.endpoints.some(({ isDemanded }) => isDemanded),
+		isConnecting: () => this.hangingDials.areUnderWay,
+		isStopped: () => this.isStopped,
+	});
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
@@ -343,35 +346,18 @@ export class Driver {
 	targetsOf({ host }: Address, listed: boolean): Promise<Target[]> {
 		// Never send the secret in clear text to an address from a redirect.
 		const secret = listed || this.readTls ? this.secret : undefined;
-		const ips = net.isIP(host) ? [host] : this.share(`the lookup of ${host}`, () => lookUp(host));
+		const ips = net.isIP(host) ? [host] : this.preparations.share(`the lookup of ${host}`, () => lookUp(host));
 		const bytes = !secret
 			? ""
 			: typeof secret === "string"
 				? checkSecret(secret)
-				: this.share("reading the secret", () => readSecret(secret));
+				: this.preparations.share("reading the secret", () => readSecret(secret));
 		const { readTls } = this;
-		const options = readTls && this.share("reading the certificates", async () => await readTls());
+		const options = readTls && this.preparations.share("reading the certificates", async () => await readTls());
 		return Promise.all([ips, bytes, options]).then(([ips, secret, options]) => {
 			this.tls = options;
 			return ips.map((ip) => ({ ip, secret }));
 		});
-	}
-
-	/** Starts a task, unless one with this name is under way. */
-	private share<T>(name: string, task: () => Promise<T>): Promise<T> {
-		let result = this.pending.get(name) as Promise<T> | undefined;
-		if (!result) {
-			result = new Promise<T>((resolve, reject) => {
-				const timer = setTimeout(() => reject(new Error(`${name} took more than 30 seconds`)), PREPARE_WITHIN).unref();
-				// The user's function must not run inside `connect`, or while effects are applied.
-				void Promise.resolve()
-					.then(task)
-					.then(resolve, reject)
-					.then(() => clearTimeout(timer));
-			}).finally(() => this.pending.delete(name));
-			this.pending.set(name, result);
-		}
-		return result;
 	}
 
 	private async connect(endpoint: Endpoint, attempt: number, { ip, secret }: Target): Promise<void> {

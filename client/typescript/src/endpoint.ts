@@ -40,6 +40,7 @@ export class Endpoint implements Home {
 	conn: Conn | undefined; // also while its hello is unanswered
 	spare = false; // the server redirected, so it is tried last
 	dialling = false; // a dial or a hello is scheduled or in progress
+	isDemanded = false; // a call, a renewal or a release has asked for that dial
 	spokeHttp = false; // that is logged once, and not at each dial
 	attempt = 0;
 	/** The last logged warning about a redirect. */
@@ -122,6 +123,7 @@ export class Endpoint implements Home {
 		if (this.conn?.live) {
 			return;
 		}
+		this.isDemanded = true;
 		this.within = this.machine.connectTimeoutMs;
 		if (this.dialling) {
 			if (!this.prepares) {
@@ -215,7 +217,7 @@ export class Endpoint implements Home {
 	}
 
 	private endDial(): void {
-		this.dialling = this.prepares = false;
+		this.dialling = this.isDemanded = this.prepares = false;
 		this.limit.stop();
 		this.ended = ++this.machine.dialsEnded;
 	}

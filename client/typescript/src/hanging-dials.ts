@@ -18,6 +18,10 @@ export class HangingDials {
 	/** `allowedMs` says for how long dials may keep the process alive at present. */
 	constructor(private readonly allowedMs: () => number) {}
 
+	get areUnderWay(): boolean {
+		return this.sockets.size > 0;
+	}
+
 	watch(socket: Socket): void {
 		if (this.sockets.size === 0) {
 			const since = monotonic();
