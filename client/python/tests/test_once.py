@@ -23,6 +23,7 @@ import stile_lock as stile
 from stile_lock._held import Keep
 from stile_lock._once import OnceCall, read_record, write_record
 from stile_lock._periods import length_of, period_end
+from stile_lock._wire import escape
 
 VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
 DAY = 86_400
@@ -156,6 +157,62 @@ def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
     for line in world.logs:
         assert f"of test is off by {abs(skew)} s" in line
         assert ("servers were away" in line) == (skew > 0)
+
+
+def warnings_of_a_skip(
+    period: float | str, record: bytes, wall: float, zone: tzinfo = UTC, key: bytes = b"job"
+) -> list[str]:
+    """Returns what a call at that time logs when the record skips it."""
+    world = World("s1:1")
+    found = read_record(record)
+    assert found is not None
+    assert found.until
+    lease = min(found.until.timestamp() - wall, 999_999)
+    world.servers["s1:1"].on["W"] = f"W KEY 17 {lease:.3f} 1 ={escape(record).decode()}"
+    call = OnceCall(world.machine, key, period, zone, 0, 30_000, 1, wall - world.now, None)
+    world.machine.begin(call, world.now)
+    world.ends(call, 1)
+    assert call.result.status == "skipped"
+    assert call.awaits_log == bool(world.logs)
+    return [line for line in world.logs if "is off by" not in line]
+
+
+@pytest.mark.parametrize("period", ["minute", "hour", 60.0])
+def test_the_record_of_a_longer_period_is_reported(period: float | str) -> None:
+    record = b"once until=2026-12-27T00:00:00.000Z at=2026-12-26T03:00:07.250Z by=ann"
+    wall = datetime(2026, 12, 26, 3, 0, 30, tzinfo=UTC).timestamp()
+    assert warnings_of_a_skip(period, record, wall, key=b"-ann's") == [
+        """once "-ann's": the job is skipped by the record of a longer period, or of another time zone, """
+        r"until 2026-12-27T00:00:00.000Z. To end that record, run: stile release --token 17 -- '-ann'\''s'"
+    ]
+    assert warnings_of_a_skip("day", record, wall) == []
+    assert warnings_of_a_skip("week", record, wall) == []
+    assert len(warnings_of_a_skip("day", record, wall, zoneinfo.ZoneInfo("Europe/Madrid"))) == 1
+
+
+@pytest.mark.parametrize(("longer", "warnings"), [(5, 0), (5.002, 1)])
+def test_a_record_may_outlast_a_duration_by_five_seconds(longer: float, warnings: int) -> None:
+    assert len(warnings_of_a_skip(60.0, write_record(OFFSET + 60 + longer, OFFSET, b"ann"), OFFSET)) == warnings
+
+
+def test_a_record_of_the_same_period_is_never_reported() -> None:
+    rng = random.Random(1)
+    changes = [("Europe/Madrid", "2026-03-29T01:00Z"), ("Europe/Madrid", "2026-10-25T01:00Z")]
+    changes += [("Australia/Lord_Howe", "2026-04-04T15:00Z"), ("America/Santiago", "2026-09-06T04:00Z")]
+    for _ in range(300):
+        name, change = rng.choice(changes)
+        zone, period = zoneinfo.ZoneInfo(name), rng.choice(["minute", "20 minutes", "hour", "day", "week", "month"])
+        near = datetime.fromisoformat(change).timestamp() - rng.choice([10, 1800, DAY, 2 * DAY])
+        granted = period_end(period, zone, near) + rng.uniform(-12, 2)
+        until = period_end(period, zone, granted)
+        at = rng.choice([granted, rng.uniform(granted, until), until - 0.002])
+        assert warnings_of_a_skip(period, write_record(until, at, b"ann"), granted - 1, zone) == []
+
+
+@pytest.mark.parametrize("at", [b"0001-01-01T00:00:00", b"9999-12-31T23:59:59"])
+def test_a_record_from_an_end_of_the_calendar_still_skips(at: bytes) -> None:
+    record = b"once until=2030-01-01T00:00:00.000Z at=%b.000Z by=ann" % at
+    assert warnings_of_a_skip("day", record, OFFSET, zoneinfo.ZoneInfo("America/Santiago")) == []
 
 
 @pytest.mark.parametrize("outage", [25, 40])

@@ -56,8 +56,12 @@ def read_record(value: bytes) -> OnceResult | None:
 
 
 def write_record(until: float, at: float, by: bytes) -> bytes:
-    times = (datetime.fromtimestamp(t, UTC).isoformat(timespec="milliseconds")[:23].encode() for t in (until, at))
-    return b"once until=%bZ at=%bZ by=%b" % (*times, by)
+    times = (_write_time(datetime.fromtimestamp(t, UTC)).encode() for t in (until, at))
+    return b"once until=%b at=%b by=%b" % (*times, by)
+
+
+def _write_time(time: datetime) -> str:
+    return time.isoformat(timespec="milliseconds")[:23] + "Z"
 
 
 class OnceCall(Script):
@@ -136,6 +140,7 @@ class OnceCall(Script):
                 until = record.until.timestamp()
                 self._compare_clocks(record.by, until, look.holder.expires_in)
                 if until > horizon:
+                    self._compare_periods(record, look.holder.token)
                     self.result = record
                     return
                 self._start = max(self._start, until)
@@ -165,6 +170,27 @@ class OnceCall(Script):
             by,
             abs(longer),
             ", or the servers were away for so long" if longer > 0 else "",
+        )
+
+    def _compare_periods(self, record: OnceResult, token: int) -> None:
+        """Warns of a record that this call's period can't have written. Both of its times are the writer's."""
+        assert record.at
+        assert record.until
+        try:
+            latest = self._end_from(record.at.timestamp() + CLOCKS_DIFFER)
+        except (OSError, OverflowError, ValueError):  # the time lies at an end of the calendar
+            return
+        if record.until.timestamp() <= latest:
+            return
+        self.warned = True
+        self.machine.log(
+            logging.WARNING,
+            "once %s: the job is skipped by the record of a longer period, or of another time zone, until %s. "
+            "To end that record, run: stile release --token %d -- '%s'",
+            wire.show(self._key),
+            _write_time(record.until),
+            token,
+            self._key.decode(errors="backslashreplace").replace("'", r"'\''"),
         )
 
     def _remove(self, record: Holder, until: float) -> Steps:
