@@ -65,14 +65,22 @@ def test_many_waits_ask_for_ten_keys() -> None:
     assert sorted(line for line in world.servers["s1:1"].received if line[0] == "W") == [f"W k{n}" for n in range(10)]
 
 
-@pytest.mark.parametrize("holder", ["101 30 1 held=1", "7 30 1 held=1 by=NAME"])
-def test_the_own_process_is_recognized(holder: str) -> None:
+@pytest.mark.parametrize(
+    ("held", "holder", "ending"),
+    [
+        ("door", "101 30 1 held=1", "; the holder is this process"),
+        ("door", "101 30 1 held=1 by=NAME", "; the holder is this process"),
+        ("door", "7 30 1 held=1 by=NAME", "; the holder has the name of this process"),
+        ("gate", "101 30 1 held=1", "held for 1 s"),
+    ],
+)
+def test_only_the_token_proves_the_own_process(held: str, holder: str, ending: str) -> None:
     world = World("s1:1")
-    world.hold()
+    world.hold(held)
     world.servers["s1:1"].on.update(A=None, W="W door " + holder.replace("NAME", default_name().decode()))
     world.acquire()
     world.run(11)
-    assert world.logs[0].endswith("; the holder is this process")
+    assert world.logs[0].endswith(ending)
 
 
 def test_the_short_acquires_of_once_are_one_wait() -> None:

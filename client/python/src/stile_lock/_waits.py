@@ -63,7 +63,10 @@ class Inquiry(Owner):
         call, holding = self._call, parse_holding(answer.line)
         if holding is None or call.grant or (call.part_of or call).done:
             return
-        own = answer.token in call.machine.grants or holding.name == default_name()
-        hint = "; the holder is this process" if own else ""
+        grant, hint = call.machine.grants.get(answer.token), ""
+        if grant and grant.key == call.key:
+            hint = "; the holder is this process"
+        elif holding.name == default_name():  # containers may repeat a host's name and a process id
+            hint = "; the holder has the name of this process"
         (call.part_of or call).warned = True
         call.machine.log(logging.WARNING, "still waiting for %s: %s%s", wire.show(call.key), holding, hint)
