@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import runpy
 import sys
 import time
@@ -110,3 +111,38 @@ def test_an_old_python_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "version_info", (3, 10, 12))
     with pytest.raises(ImportError, match=r"needs Python 3\.11 or later"):
         runpy.run_path(str(Path(stile.__file__).with_name("_python_version.py")))
+
+
+@pytest.mark.parametrize("error", [ValueError("failed"), stile.NotGranted("failed")])
+def test_the_failed_work_of_a_leader_is_logged_with_stack_and_cause(
+    stile_node: str, caplog: pytest.LogCaptureFixture, error: Exception
+) -> None:
+    def failing_work(lock: object) -> None:
+        raise error from OSError("the disk is full")
+
+    def work(lock: stile.Lock) -> None:
+        if failures():
+            locks.close()
+        else:
+            failing_work(lock)
+
+    async def main() -> None:
+        async def work(lock: stile.AsyncLock) -> None:
+            if len(failures()) == 2:
+                raise asyncio.CancelledError
+            failing_work(lock)
+
+        async with stile.AsyncClient(stile_node, retry_for=60) as tasks:
+            await tasks.lead("tasks", work)
+
+    def failures() -> list[str]:
+        return [logging.Formatter().format(record) for record in caplog.records if "ended: failed" in record.message]
+
+    with stile.Client(stile_node, retry_for=60) as locks:
+        locks.lead("threads", work)
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(main())
+    assert len(failures()) == 2
+    for text in failures():
+        assert "in failing_work" in text
+        assert "OSError: the disk is full" in text

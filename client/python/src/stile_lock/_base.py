@@ -26,7 +26,7 @@ from ._address import parse_addresses
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, NotGranted, StileError, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, NotGranted, StileError, Unsupported
 from ._events import Event, Hook
 from ._held import DELIVER_FOR
 from ._interrupt import is_interrupt
@@ -230,9 +230,10 @@ def log_term(key: str | bytes, began: float | None, error: Exception, log: Log =
             raise error
         finally:
             del error  # its traceback has this frame
-    ours = isinstance(error, StileError)
+    # The work's own calls raise a StileError too, and only the stack tells which call it was.
+    needs_no_stack = isinstance(error, StileError if began is None else LeaseLost)
     text = "lead %r: cannot lead: %s" if began is None else "lead %r: the term has ended: %s"
-    log.tell(logging.WARNING, text, key, str(error) or type(error).__name__, error=None if ours else error)
+    log.tell(logging.WARNING, text, key, str(error) or type(error).__name__, error=None if needs_no_stack else error)
 
 
 class BaseClient:
