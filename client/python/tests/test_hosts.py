@@ -231,3 +231,21 @@ def test_the_test_server_ignores_the_variables_of_the_application(monkeypatch: p
     monkeypatch.setenv("STILE_MAX_LEASE", "100s")
     with Node() as node, stile.Client(node.address, retry_for=60) as locks, locks.lock("door", lease=500) as lock:
         assert lock.expires < time.monotonic() + 100, "the server's own settings still count"
+
+
+def test_slow_lookups_do_not_keep_a_program_from_exiting(stile_node: str) -> None:
+    program = """
+import sys, threading, stile_lock, stile_lock._dial
+began = threading.Semaphore(0)
+def look_up(host):
+    began.release()
+    threading.Event().wait()
+stile_lock._dial.look_up = look_up
+stile_lock._dial.PREPARE_WITHIN = 600
+locks = stile_lock.Client("a.invalid,b.invalid,c.invalid," + sys.argv[1], retry_for=60)
+with locks.lock("door"):
+    for _ in range(3):
+        began.acquire()
+"""
+    run(program, stile_node)
+    run(program + "locks.close()", stile_node)
