@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import random
+import sys
 import warnings
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from test_wrappers import decorators, logged
 
 import stile_lock as stile
 from stile_lock._template import Template
@@ -122,3 +125,115 @@ def test_lock_warns_of_a_key_that_looks_like_a_template(node: Server) -> None:
         assert is_held(7)
         with warnings.catch_warnings(action="error"):
             locks.lock("{tag}/order")(ship)
+
+
+@pytest.mark.parametrize("name", ["jos\u00e9", "page?id=1", "a%20b"])
+def test_a_valid_key_that_is_rewritten_is_reported_once_for_each_function(
+    stile_node: str, caplog: pytest.LogCaptureFixture, name: str
+) -> None:
+    def update(name: str) -> object:
+        return locks.current_lock().key
+
+    async def update_async(name: str) -> None: ...
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as tasks:
+            call = tasks.locked("user/{name}", skip_if_busy=True, wait=30)(update_async)
+            await call(name)
+            assert len(rewrites()) == 2
+            await call(name)
+
+    def rewrites() -> list[str]:
+        return [message.rpartition("<locals>.")[2] for message in caplog.messages if "takes the key" in message]
+
+    with stile.Client(stile_node, retry_for=60) as locks:
+        call = locks.locked("user/{name}")(update)
+        for unchanged_or_invalid in ("ann", "ann lee", "x" * 300, "\ud800"):
+            call(unchanged_or_invalid)
+        assert rewrites() == []
+        key = call(name)
+        call(name + "2")
+    asyncio.run(main())
+    assert key == stile.key_of(f"user/{name}")
+    assert rewrites() == [
+        f"{function} takes the key {key!r} and not 'user/{name}': a direct call, such as lock(), must pass its text "
+        "through stile_lock.key_of to take the same lock"
+        for function in ("update", "update_async")
+    ]
+
+
+UNDEFINED_TYPES = """
+def pay(id: int, order: Order, part: Annotated[int, f"up to {MOST}"] = 1, *, step: sys.Missing = 2) -> None: ...
+async def pay_async(id: int, order: Order) -> None: ...
+class Payment:
+    def __call__(self, id: int, order: Order) -> None: ...
+"""
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="an older Python evaluates annotations at the `def`")
+def test_annotations_may_name_undefined_types() -> None:
+    names: dict[str, Any] = {"sys": sys}
+    exec(compile(UNDEFINED_TYPES, "shop.py", "exec", dont_inherit=True), names)
+    pay, payment = names["pay"], names["Payment"]()
+    threads, tasks = stile.Client("127.0.0.1:1"), stile.AsyncClient("127.0.0.1:1")
+    assert Template("{id}/{part}/{step}", logged(pay)).key([7, None], {}) == "7/1/2"
+    cases: list[Any] = [(threads, func) for func in (pay, payment, functools.partial(payment), payment.__call__)]
+    for locks, func in [*cases, (tasks, names["pay_async"])]:
+        assert Template("o/{id}", func).key([7, None], {}) == "o/7"
+        assert callable(locks.locked("o/{id}")(func))
+        with pytest.warns(UserWarning, match="use locked"):
+            locks.lock("o/{id}")(func)
+    threads.close()
+    asyncio.run(tasks.close())
+
+
+class Registered:
+    """Stands for the result of Celery's @app.task."""
+
+    __module__ = "celery.app.task"
+
+    def __call__(self) -> None: ...
+
+
+class Mail(Registered):
+    """The class of a task belongs to the user's module."""
+
+
+class AsyncMail(Registered):
+    async def __call__(self) -> None: ...  # type: ignore[override]
+
+
+def test_a_lock_above_a_decorator_that_registers_the_function_is_reported() -> None:
+    threads, tasks = stile.Client("127.0.0.1:1"), stile.AsyncClient("127.0.0.1:1")
+    for locks, func in [(threads, Mail()), (threads, logged(Mail())), (tasks, AsyncMail())]:
+        for decorate in decorators(locks):
+            with pytest.warns(UserWarning, match="put the decorator of celery first") as caught:
+                decorate(func)
+            assert [warning.filename for warning in caught] == [__file__]
+    threads.close()
+    asyncio.run(tasks.close())
+
+
+def test_the_order_is_reported_before_a_lazy_proxy_is_evaluated() -> None:
+    class Proxy(Registered):
+        def __getattribute__(self, name: str) -> None:
+            raise LookupError("evaluated")
+
+    with stile.Client("127.0.0.1:1") as locks, warnings.catch_warnings(action="error"):
+        for decorate in decorators(locks):
+            with pytest.raises(UserWarning, match="celery"):
+                decorate(Proxy())
+
+
+@pytest.mark.filterwarnings("error")
+def test_ordinary_wrappers_are_not_reported() -> None:
+    class Retry:
+        def __init__(self) -> None:
+            functools.update_wrapper(self, ship)
+
+        def __call__(self) -> None: ...
+        def delay(self) -> None: ...
+
+    with stile.Client("127.0.0.1:1") as locks:
+        for func in (functools.partial(ship), functools.lru_cache(ship), logged(ship), Retry(), Retry().delay):
+            assert all(callable(decorate(func)) for decorate in decorators(locks))

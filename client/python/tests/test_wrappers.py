@@ -6,7 +6,9 @@ import asyncio
 import contextlib
 import functools
 import io
+import itertools
 import threading
+import warnings
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
@@ -91,6 +93,36 @@ def test_asyncio_refuses_work_that_would_begin_later(stile_node: str) -> None:
             assert await locks.once("door", 3600, lambda lock: asyncio.sleep(0)), "no period was recorded as done"
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("lazy", [map, filter, itertools.starmap])
+def test_a_map_is_returned_with_one_warning(stile_node: str, lazy: Any) -> None:
+    def send_all(*_: object) -> Any:
+        return lazy(str, ["a"])
+
+    async def send_all_async(*_: object) -> Any:
+        return send_all()
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                assert list(await decorate(send_all_async)()) == ["a"]
+
+    def send_once(lock: stile.Lock) -> Any:
+        return send_all()
+
+    with warnings.catch_warnings(record=True, action="default") as caught:
+        with stile.Client(stile_node, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                assert list(decorate(send_all)()) == ["a"]
+            assert locks.once("job", 3600, send_once)
+        asyncio.run(main())
+    assert [
+        str(warning.message).rpartition("<locals>.")[2] for warning in caught if warning.category is UserWarning
+    ] == [
+        f"{name} returned {lazy.__name__}(...), whose work has not begun and won't be locked: return a list"
+        for name in ("send_all", "send_once", "send_all_async")
+    ]
 
 
 def test_work_that_is_done_is_returned(node: Server) -> None:

@@ -38,10 +38,12 @@ from ._base import (
 )
 from ._call import Call, Pause
 from ._cancels import Cancellable
+from ._current import current, holding
 from ._driver import CLOSE_BACKSTOP, Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
 from ._events import Hook
+from ._frameworks import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
@@ -282,6 +284,7 @@ class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
         self._in_use = threading.Lock()
 
     def __call__(self, func: F) -> F:
+        warn_of_order(func)
         check_coroutine(func)
         template.warn_of_fields(self._keys, func)
 
@@ -399,8 +402,9 @@ class AsyncClient(BaseClient):
             wait = skipping_wait(wait or 0)
 
         def decorate(func: F) -> F:
+            warn_of_order(func)
             check_coroutine(func)
-            keys = template.Template(key, func)
+            keys = template.Template(key, func, self._log)
 
             def block(args: Sequence[Any], kwargs: dict[str, Any]) -> AsyncBlock[AsyncLock]:
                 key = keys.key(args, kwargs)
@@ -411,7 +415,7 @@ class AsyncClient(BaseClient):
             @functools.wraps(func)
             async def call(*args: Any, **kwargs: Any) -> Any:
                 async with block(args, kwargs) as lock:
-                    with template.holding(lock):
+                    with holding(lock):
                         return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
 
             @functools.wraps(func)
@@ -419,7 +423,7 @@ class AsyncClient(BaseClient):
                 with SkipIfBusy() as skip:
                     async with block(args, kwargs) as lock:
                         skip.granted = True
-                        with template.holding(lock):
+                        with holding(lock):
                             return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
                 return None
 
@@ -429,7 +433,7 @@ class AsyncClient(BaseClient):
 
     def current_lock(self) -> AsyncLock:
         """Returns the lock of the innermost running function that locked() decorates, or raises RuntimeError."""
-        return cast(AsyncLock, template.current(self))
+        return cast(AsyncLock, current(self))
 
     async def acquire(
         self,

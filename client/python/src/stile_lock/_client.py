@@ -35,8 +35,10 @@ from ._base import (
     wait_to_ms,
 )
 from ._call import Call, Pause
+from ._current import current, holding
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError, for_caller
+from ._frameworks import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
@@ -222,6 +224,7 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
         self._in_use = threading.Lock()
 
     def __call__(self, func: F) -> F:
+        warn_of_order(func)
         check_synchronous(func)
         template.warn_of_fields(self._keys, func)
 
@@ -278,7 +281,8 @@ class Client(BaseClient):
                 store.write(order, fence=lock.token)
 
         The arguments are those of acquire. Entering raises what acquire raises. Leaving raises LeaseLost if the lock
-        was lost meanwhile, unless the block raised an error itself.
+        was lost meanwhile, unless the block raised an error itself. Call lock() for each block: a second block that
+        enters the same result meanwhile raises RuntimeError.
         """
         return Block(
             lambda: self.acquire(
@@ -334,8 +338,9 @@ class Client(BaseClient):
                 store.write(id, fence=locks.current_lock().token)
 
         The fields are those of str.format, such as {order.id}. The key is key_of() of the formatted text, so any value
-        is allowed; calls whose texts are equal share a lock. A mistake in the template raises ValueError at the
-        decoration. A call raises what lock raises.
+        is allowed; calls whose texts are equal share a lock. lock() takes its key as it is, so the same lock is
+        lock(key_of(f"order/{id}")). A mistake in the template raises ValueError at the decoration. A call raises what
+        lock raises. Put this decorator below one that registers the function, such as Celery's @app.task.
 
         With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
         a call queues only if wait is given.
@@ -351,8 +356,9 @@ class Client(BaseClient):
             wait = skipping_wait(wait or 0)
 
         def decorate(func: F) -> F:
+            warn_of_order(func)
             check_synchronous(func)
-            keys = template.Template(key, func)
+            keys = template.Template(key, func, self._log)
 
             def block(args: Sequence[Any], kwargs: dict[str, Any]) -> Block[Lock]:
                 key = keys.key(args, kwargs)
@@ -362,12 +368,12 @@ class Client(BaseClient):
 
             @functools.wraps(func)
             def call(*args: Any, **kwargs: Any) -> Any:
-                with block(args, kwargs) as lock, template.holding(lock):
+                with block(args, kwargs) as lock, holding(lock):
                     return lock._outlast(func, func(*args, **kwargs), awaited=False)
 
             @functools.wraps(func)
             def call_if_free(*args: Any, **kwargs: Any) -> Any:
-                with SkipIfBusy() as skip, block(args, kwargs) as lock, template.holding(lock):
+                with SkipIfBusy() as skip, block(args, kwargs) as lock, holding(lock):
                     skip.granted = True
                     return lock._outlast(func, func(*args, **kwargs), awaited=False)
                 return None
@@ -378,7 +384,7 @@ class Client(BaseClient):
 
     def current_lock(self) -> Lock:
         """Returns the lock of the innermost running function that locked() decorates, or raises RuntimeError."""
-        return cast(Lock, template.current(self))
+        return cast(Lock, current(self))
 
     def acquire(
         self,

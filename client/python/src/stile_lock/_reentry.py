@@ -13,6 +13,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ._runtime import this_thread
 from ._span import Span
 
 
@@ -29,7 +30,7 @@ def _owner() -> object:
         task = asyncio.current_task()
     except RuntimeError:  # no event loop runs in this thread
         task = None
-    return weakref.ref(task) if task else threading.get_ident()
+    return weakref.ref(task) if task else (this_thread.identity, threading.get_ident())  # a greenlet has its own id
 
 
 def note(driver: object, key: bytes, lock: object) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import _thread
 import asyncio
+import contextvars
 import functools
 import os
 import select
@@ -27,6 +28,14 @@ LONGEST_SLEEP = 3600.0
 _own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
 
 
+class _ThisThread(threading.local):
+    def __init__(self) -> None:
+        self.identity = object()  # unlike threading.get_ident(), no later thread has the same
+
+
+this_thread = _ThisThread()
+
+
 def _gevent() -> Any:
     """Returns the module gevent if it has made threads into greenlets."""
     monkey = sys.modules.get("gevent.monkey")
@@ -45,7 +54,8 @@ def start_thread(run: Callable[[], None], name: str) -> None:
         gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
         gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run,))
     else:
-        threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True).start()
+        thread = threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True)
+        contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
 
 
 def start_helper(run: Callable[[], None]) -> None:

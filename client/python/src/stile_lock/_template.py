@@ -1,30 +1,54 @@
-"""Keys that are made from the arguments of a function, and the lock that such a function holds."""
+"""Keys that are made from the arguments of a function."""
 
 from __future__ import annotations
 
-import contextlib
-import contextvars
 import inspect
+import logging
 import re
 import string
+import sys
+import threading
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from types import FunctionType
 from typing import Any
 
+from . import _wire as wire
 from ._keys import key_of
-
-_held: contextvars.ContextVar[tuple[Any, ...]] = contextvars.ContextVar("stile_lock.held", default=())
-"""The locks of the decorated functions that are running, the innermost first."""
+from ._log import Log
+from ._work import name_of
 
 _FIELD = re.compile(r"(\w+)(?:\.[^\W\d]\w*|\[[^\]]+\])*")
 _ADDRESS = re.compile(r"<.* at 0x[0-9A-Fa-f]+>")
 
 
+def signature_of(func: Callable[..., object]) -> inspect.Signature:
+    """Since Python 3.14, an annotation may name a type that is defined later, or only for the type checker."""
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        return inspect.signature(_without_annotations(func), annotation_format=annotationlib.Format.FORWARDREF)
+    return inspect.signature(func)
+
+
+def _without_annotations(func: Callable[..., object]) -> Callable[..., object]:
+    """Copies a plain function. Even as forward references, annotations can raise an error or start a lazy import."""
+    inner = inspect.unwrap(func, stop=lambda outer: inspect.ismethod(outer) or hasattr(outer, "__signature__"))
+    if type(inner) is not FunctionType:
+        return func
+    copy = FunctionType(inner.__code__, {}, argdefs=inner.__defaults__, closure=inner.__closure__)
+    copy.__kwdefaults__ = inner.__kwdefaults__
+    vars(copy).update(vars(inner))
+    return copy
+
+
 class Template(string.Formatter):
     """A format string whose fields name the parameters of a function."""
 
-    def __init__(self, text: str, func: Callable[..., object]) -> None:
-        self._text, self._signature = text, inspect.signature(func)
+    def __init__(self, text: str, func: Callable[..., object], log: Log | None = None) -> None:
+        self._text, self._signature = text, signature_of(func)
+        self._func, self._log = func, log
+        self._warned = threading.Lock()  # a flag that is taken once
         try:
             self._check()
         except ValueError as why:
@@ -52,7 +76,27 @@ class Template(string.Formatter):
     def key(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         arguments = self._signature.bind(*args, **kwargs)
         arguments.apply_defaults()
-        return key_of(self.vformat(self._text, (), arguments.arguments))
+        text = self.vformat(self._text, (), arguments.arguments)
+        key = key_of(text)
+        if key != text:
+            self._warn_of_rewrite(text, key)
+        return key
+
+    def _warn_of_rewrite(self, text: str, key: str) -> None:
+        """A direct call refuses an invalid key, but would take a valid one beside this function (SPEC.md 13.33)."""
+        try:
+            is_valid = wire.valid_key(text.encode())
+        except UnicodeEncodeError:
+            return
+        if is_valid and self._log and self._warned.acquire(False):
+            self._log.tell(
+                logging.WARNING,
+                "%s takes the key %r and not %r: a direct call, such as lock(), must pass its text through "
+                "stile_lock.key_of to take the same lock",
+                name_of(self._func),
+                key,
+                text,
+            )
 
     def format_field(self, value: Any, format_spec: str) -> str:
         if value is None:
@@ -76,26 +120,9 @@ def warn_of_fields(keys: Iterable[str | bytes], func: Callable[..., object]) -> 
     for key in keys:
         if isinstance(key, str) and (names := re.findall(r"\{(\w+)[^{}]*\}", key)):
             try:
-                parameters = inspect.signature(func).parameters
+                parameters = signature_of(func).parameters
             except (TypeError, ValueError):
                 return
             if any(name in parameters for name in names):
                 text = f"all calls lock the literal key {key!r}: use locked({key!r}) to fill in the arguments"
                 warnings.warn(text, stacklevel=3)
-
-
-@contextlib.contextmanager
-def holding(lock: object) -> Iterator[None]:
-    before = _held.set((lock, *_held.get()))
-    try:
-        yield
-    finally:
-        with contextlib.suppress(ValueError):  # the garbage collector closes a coroutine in another context
-            _held.reset(before)
-
-
-def current(client: object) -> Any:
-    for lock in _held.get():
-        if lock._client is client:
-            return lock
-    raise RuntimeError("current_lock() is for a function that locked() of the same client decorates")

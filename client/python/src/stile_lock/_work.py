@@ -9,6 +9,8 @@ import asyncio
 import concurrent.futures
 import contextlib
 import inspect
+import itertools
+import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any
 
@@ -18,6 +20,7 @@ Future = asyncio.Future[Any] | concurrent.futures.Future[Any]
 
 FUTURES = (asyncio.Future, concurrent.futures.Future)
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes, tuple, list, dict])  # faster than isinstance with an ABC
+_MAPS = frozenset([map, filter, itertools.starmap])  # they call a function for each item that is read
 
 
 def _generator() -> Generator[None, None, None]:
@@ -42,14 +45,14 @@ def check_coroutine(func: Callable[..., object]) -> None:
     inner = inspect.unwrap(func, stop=inspect.iscoroutinefunction)
     if not (inspect.iscoroutinefunction(inner) or inspect.iscoroutinefunction(type(inner).__call__)):
         raise TypeError(
-            f"{_name(func)} is not a coroutine function: take the lock with `async with` inside of it, give a "
+            f"{name_of(func)} is not a coroutine function: take the lock with `async with` inside of it, give a "
             "decorator that hides a coroutine functools.wraps, or use Client for a plain function"
         )
 
 
 def check_not_generator(func: Callable[..., object]) -> None:
     if inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
-        raise TypeError(f"{_name(func)} is a generator, which would run after the release: pass a coroutine function")
+        raise TypeError(f"{name_of(func)} is a generator, which would run after the release: pass a coroutine function")
 
 
 def check_result(func: Callable[..., object], result: object, awaited: bool) -> None:
@@ -69,8 +72,17 @@ def check_result(func: Callable[..., object], result: object, awaited: bool) -> 
     elif isinstance(result, _MANAGERS):
         kind, advice = "a context manager", f"take the lock with {statement} around its yield"
     else:
+        if type(result) in _MAPS:
+            _warn_of_map(func, result)
         return
-    raise Unfinished(f"{_name(func)} returned {kind}, which would run after the release: {advice}")
+    raise Unfinished(f"{name_of(func)} returned {kind}, which would run after the release: {advice}")
+
+
+def _warn_of_map(func: Callable[..., object], result: object) -> None:
+    """It is no error, because the mapped function may need no lock. Python shows each text once (SPEC.md 13.33)."""
+    name = getattr(func, "__qualname__", type(func).__name__)  # a repr could give each call another text
+    text = f"{name} returned {type(result).__name__}(...), whose work has not begun and won't be locked: return a list"
+    warnings.warn(text, stacklevel=1)
 
 
 class Unfinished(TypeError):
@@ -96,5 +108,5 @@ class _Pending(Span):
             future.add_done_callback(lambda _: ended())
 
 
-def _name(func: Callable[..., object]) -> str:
+def name_of(func: Callable[..., object]) -> str:
     return getattr(func, "__qualname__", None) or repr(func)
