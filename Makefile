@@ -29,6 +29,7 @@
 #   make vulnerabilities   govulncheck on all Go modules; it needs the internet
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make java-versions     the Java client, built and tested with its oldest and newest JDK
+#   make node-versions     the TypeScript client, installed and tested with its oldest and newest Node.js
 #   make rust-versions     the Rust client's tests with the Rust of the PATH; GitHub runs them with the oldest and the newest
 #   make sim          the simulator, without and with a quorum, and its long runs: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
@@ -177,6 +178,10 @@ python-versions: build
 .PHONY: java-versions
 java-versions: build
 	client/java/check-versions
+
+.PHONY: node-versions
+node-versions: build
+	client/typescript/check-versions
 
 client-typescript: build
 	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check
