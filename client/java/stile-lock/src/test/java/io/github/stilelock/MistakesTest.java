@@ -53,6 +53,24 @@ class MistakesTest extends WithServer {
   }
 
   @Test
+  void recordOfALongerPeriodNamesTheCommandThatEndsIt() throws Exception {
+    String key = "josé's";
+    try (Stile client = connect(node.addresses())) {
+      client.runOnce(key, Every.of(HOUR), lock -> {});
+      assertThat(client.runOnce(key, Every.minute(), lock -> {}))
+          .isInstanceOf(OnceResult.Skipped.class);
+      Holder record = client.holder(key).orElseThrow();
+      assertThat(log.messages)
+          .filteredOn(text -> text.contains("longer period"))
+          .containsExactly(
+              ("once of \"josé's\": the job is skipped by the record of a longer period, or of"
+                      + " another time zone, until %s. To end that record, run: stile release"
+                      + " --token %d -- 'josé'\\''s'")
+                  .formatted(record.value().split("[ =]")[2], record.token()));
+    }
+  }
+
+  @Test
   void leaseThatRanOutIsNamed() throws Exception {
     StileLock lock = locks.acquire("door", DEFAULTS.withoutRenewal());
     lock.keep(Duration.ofMillis(250));

@@ -24,6 +24,8 @@ import org.jspecify.annotations.Nullable;
 public final class Once {
   private static final Duration WAIT = Duration.ofSeconds(5);
   private static final Duration MAX_CLOCK_ERROR = Duration.ofSeconds(30);
+  private static final String LONGER_PERIOD =
+      "the job is skipped by the record of a longer period, or of another time zone";
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSS'Z'", Locale.ROOT)
           .withZone(ZoneOffset.UTC);
@@ -32,7 +34,8 @@ public final class Once {
   public interface Host {
     Instant now();
 
-    void warn(String message);
+    /** The text is the same for all keys: see {@link Log#warn(String, String, Throwable)}. */
+    void warn(String text, String message);
 
     void sleep(Duration duration) throws InterruptedException;
 
@@ -94,6 +97,7 @@ public final class Once {
         checkClock(done, Duration.ofMillis(holder.get().leaseMillis()));
       }
       if (done != null && done.until().isAfter(period.horizon(called, wait))) {
+        checkPeriod(done, holder.get().token());
         return done;
       } else if (done != null) {
         remove(holder.get().token(), done.until());
@@ -118,6 +122,7 @@ public final class Once {
     }
     warnedOfClock = true;
     host.warn(
+        "once: check both clocks",
         ("once of \"%s\": the record ends at %s, but its lease has %d s left: the clock of this"
                 + " machine or of %s is off by %d s%s: check both clocks")
             .formatted(
@@ -127,6 +132,27 @@ public final class Once {
                 record.by(),
                 surplus.abs().toSeconds(),
                 surplus.isNegative() ? "" : ", or the servers were away for so long"));
+  }
+
+  /**
+   * Warns of a record that this call's period can't have written. The writer computed its period
+   * before {@code at}, and on the same clock, so the same period never ends later than this.
+   */
+  private void checkPeriod(Skipped record, String token) {
+    Instant latestEnd = period.until(record.at().plus(Period.SKEW));
+    if (!record.until().isAfter(latestEnd)) {
+      return;
+    }
+    String keyForShell = Wire.decode(terms.key()).replace("'", "'\\''");
+    host.warn(
+        "once: " + LONGER_PERIOD,
+        "once of \"%s\": %s, until %s. To end that record, run: stile release --token %s -- '%s'"
+            .formatted(
+                Wire.show(terms.key()),
+                LONGER_PERIOD,
+                TIME.format(record.until()),
+                token,
+                keyForShell));
   }
 
   /** Ends the record of an earlier period in time, although an outage has added to its lease. */

@@ -16,8 +16,8 @@ public record RealTime(CountDownLatch closed, Log log) implements Once.Host {
   }
 
   @Override
-  public void warn(String message) {
-    log.warn("once: check both clocks", message, null);
+  public void warn(String text, String message) {
+    log.warn(text, message, null);
   }
 
   @Override

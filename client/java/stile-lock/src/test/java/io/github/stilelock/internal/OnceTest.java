@@ -9,6 +9,7 @@ import io.github.stilelock.OnceResult;
 import io.github.stilelock.StileException;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneId;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -17,6 +18,8 @@ import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** SPEC.md 13.23, in virtual time. */
 class OnceTest implements Once.Host {
@@ -52,7 +55,7 @@ class OnceTest implements Once.Host {
   }
 
   @Override
-  public void warn(String message) {
+  public void warn(String text, String message) {
     warnings.add(message);
   }
 
@@ -92,6 +95,7 @@ class OnceTest implements Once.Host {
       assertThat(successes).containsEntry(until, 1);
     }
     assertThat(successes).hasSize(3000);
+    assertThat(warnings).noneMatch(text -> text.contains("longer period"));
     assertThat(outcomes).containsOnlyKeys("Ran", "Skipped", "Busy", "error");
     assertThat(outcomes.values()).allMatch(count -> count > 50);
   }
@@ -225,6 +229,36 @@ class OnceTest implements Once.Host {
     assertThat(warnings).hasSize(2).allMatch(text -> text.contains("of mars is off by 3"));
     assertThat(warnings.get(0)).doesNotContain("servers were away");
     assertThat(warnings.get(1)).contains("servers were away");
+  }
+
+  /** Berlin's days have 23 hours on 29 March 2026, and 25 hours on 25 October. */
+  @ParameterizedTest
+  @CsvSource({
+    "minute, 2026-01-01T10:00:20.000Z, 2026-01-01T10:01:00.000Z, false",
+    "minute, 2026-01-01T10:00:50.000Z, 2026-01-01T10:02:00.000Z, false",
+    "minute, 2026-01-01T10:00:49.999Z, 2026-01-01T10:02:00.000Z, true",
+    "minute, 2026-01-01T10:00:20.000Z, 2026-01-02T00:00:00.000Z, true",
+    "day,    2026-03-28T23:00:00.000Z, 2026-03-29T22:00:00.000Z, false",
+    "day,    2026-10-24T21:59:55.000Z, 2026-10-25T23:00:00.000Z, false",
+    "day,    2026-01-01T10:00:00.000Z, 2026-01-02T00:00:00.000Z, true",
+    "day,    2026-01-01T10:00:00.000Z, 2026-01-01T11:00:00.000Z, false",
+    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.000Z, false",
+    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.001Z, true"
+  })
+  void recordOfALongerPeriodIsReported(String name, String at, String until, boolean isLonger)
+      throws InterruptedException {
+    var day = new Period.Calendar(ZoneId.of("Europe/Berlin"), 1, date -> date.plusDays(1));
+    var duration = new Period.Fixed(Duration.ofSeconds(60));
+    Period period = Map.of("minute", MINUTE, "day", day, "60s", duration).get(name);
+    String record = "once until=%s at=%s by=ann".formatted(until, at);
+    server.answer("W", "W job 7 60 1 " + Wire.valueField(record));
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, period);
+    assertThat(once.claim()).isInstanceOf(OnceResult.Skipped.class);
+    assertThat(warnings)
+        .filteredOn(text -> text.contains("longer period"))
+        .hasSize(isLonger ? 1 : 0)
+        .allMatch(text -> text.contains("until " + until + ". "));
   }
 
   @Test
