@@ -68,11 +68,17 @@ final class LongWaits {
       if (holding == null || waiter.isDone()) {
         return;
       }
-      boolean own =
-          machine.grants.containsKey(answer.value())
-              || machine.settings.isDefaultName().test(holding.name());
-      String remark = own ? "; the holder is this process" : "";
+      String remark = remark(answer.value(), holding.name());
       machine.log(Level.WARNING, waiter + ": still waiting: " + holding + remark);
+    }
+
+    /** Only the token is proof, because containers repeat the name of a host and a process id. */
+    private String remark(String token, String name) {
+      if (machine.grants.containsKey(token)) {
+        return "; the holder is this process";
+      }
+      boolean hasOwnName = machine.settings.isDefaultName().test(name);
+      return hasOwnName ? "; the holder has the name of this process" : "";
     }
   }
 }

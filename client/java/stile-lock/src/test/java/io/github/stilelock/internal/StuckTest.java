@@ -66,8 +66,13 @@ class StuckTest {
   }
 
   @ParameterizedTest
-  @CsvSource({"7,ann,false", "101,ann,true", "7,me,true"})
-  void longWaitWarnsOnceForEachKey(String token, String name, boolean own) {
+  @CsvSource({
+    "7,ann,''",
+    "101,ann,; the holder is this process",
+    "101,me,; the holder is this process",
+    "7,me,; the holder has the name of this process"
+  })
+  void longWaitWarnsOnceForEachKey(String token, String name, String remark) {
     hold(false, Wire.NO_LIMIT);
     server.ignore("A");
     server.answer("W", "W door " + token + " 20 1 held=10 waiting=0 by=" + name);
@@ -77,7 +82,6 @@ class StuckTest {
     world.run(9900);
     assertThat(warnings()).isEmpty();
     world.run(400);
-    String remark = own ? "; the holder is this process" : "";
     assertThat(warnings())
         .containsExactly(
             "acquire of \"door\": still waiting: held by " + name + " for 10 s" + remark);
