@@ -54,6 +54,20 @@ class LeadAndOnceTest extends WithServer {
   }
 
   @Test
+  void loggerGetsTheExceptionOfALeadersWork() throws Exception {
+    var log = new Warnings();
+    var failure = new IllegalStateException("the work failed", new ArithmeticException());
+    LockedRunnable<Exception> work =
+        term -> {
+          throw log.errors.isEmpty() ? failure : new InterruptedException();
+        };
+    try (Stile client = Stile.builder(node.addresses()).retryFor(HOUR).logger(log).connect()) {
+      assertThatThrownBy(() -> client.lead("boss", work)).isInstanceOf(InterruptedException.class);
+    }
+    assertThat(log.errors).contains(failure);
+  }
+
+  @Test
   void readLocksAreRefused() {
     assertThatThrownBy(() -> locks.once("job", HOUR, DEFAULTS.shared(), runs::add))
         .hasMessageContaining("every machine");

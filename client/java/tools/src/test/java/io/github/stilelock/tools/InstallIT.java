@@ -111,8 +111,10 @@ class InstallIT {
     try (var ended = new TestServer()) {
       down = ended.addresses();
     }
-    String addresses = down + "," + node.addresses();
-    assertThat(run(JAVA, QUICK_START, "-cp", JAR.toString(), "Forgetful.java", addresses))
+    String addresses = "a.invalid,b.invalid,c.invalid," + down + "," + node.addresses();
+    // The JVM looks names up in its input, which stays open and empty. So no lookup ends.
+    String hosts = "-Djdk.net.hosts.file=/dev/stdin";
+    assertThat(run(JAVA, QUICK_START, hosts, "-cp", JAR.toString(), "Forgetful.java", addresses))
         .contains("finished");
   }
 
