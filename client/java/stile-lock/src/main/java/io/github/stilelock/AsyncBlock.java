@@ -9,6 +9,7 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
@@ -26,27 +27,33 @@ final class AsyncBlock<T extends @Nullable Object> {
   /** Closes the locks. It also keeps them reachable, and so renewed, while the work runs. */
   private final Supplier<CompletableFuture<@Nullable Void>> close;
 
+  /** Gets the work's value on a worker thread, after the release and before the caller does. */
+  private final Consumer<@Nullable Object> checkValue;
+
   private AsyncBlock(
       CompletableFuture<T> result,
       Driver driver,
-      Supplier<CompletableFuture<@Nullable Void>> close) {
+      Supplier<CompletableFuture<@Nullable Void>> close,
+      Consumer<@Nullable Object> checkValue) {
     this.result = result;
     this.driver = driver;
     this.close = close;
+    this.checkValue = checkValue;
   }
 
   /** Implements {@link Stile#callLockedAsync}. */
   static <T extends @Nullable Object> CompletableFuture<T> start(
       Driver driver,
       CompletableFuture<StileLock> acquire,
-      Function<StileLock, ? extends CompletionStage<T>> work) {
+      Function<StileLock, ? extends CompletionStage<T>> work,
+      Consumer<@Nullable Object> checkValue) {
     var result = new CompletableFuture<T>();
     result.whenComplete((value, error) -> acquire.cancel(false));
     // Without an executor, the caller or the thread that cancels could come to run the work.
     acquire.whenCompleteAsync(
         (lock, error) -> {
           if (error == null) {
-            new AsyncBlock<>(result, driver, lock::closeAsync).run(lock, work);
+            new AsyncBlock<>(result, driver, lock::closeAsync, checkValue).run(lock, work);
           } else {
             result.completeExceptionally(error);
           }
@@ -84,7 +91,8 @@ final class AsyncBlock<T extends @Nullable Object> {
   @SuppressWarnings("unchecked")
   static <F> F closeAfter(
       F future, Driver driver, Supplier<CompletableFuture<@Nullable Void>> close) {
-    var block = new AsyncBlock<@Nullable Object>(new CompletableFuture<>(), driver, close);
+    var block =
+        new AsyncBlock<@Nullable Object>(new CompletableFuture<>(), driver, close, value -> {});
     boolean replaceable = future.getClass() == CompletableFuture.class;
     if (replaceable) {
       block.forwardCancelTo((Future<?>) future);
@@ -135,6 +143,7 @@ final class AsyncBlock<T extends @Nullable Object> {
     if (error != null && closeError != null) {
       error.addSuppressed(closeError);
     }
+    checkValue.accept(value);
     Throwable failure = error != null ? error : closeError;
     boolean told = failure == null ? result.complete(value) : result.completeExceptionally(failure);
     if (!told && closeError != null) {

@@ -58,6 +58,7 @@ public final class Stile implements AutoCloseable {
   private final Setup setup;
   private final @Nullable Hook hook;
   private final Driver driver;
+  private final LazyResults lazyResults;
   private final CountDownLatch closed = new CountDownLatch(1);
   private final ThreadLocal<Map<String, LockView.Hold>> holds =
       ThreadLocal.withInitial(HashMap::new);
@@ -65,6 +66,7 @@ public final class Stile implements AutoCloseable {
   Stile(Setup setup) {
     this.setup = setup;
     this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), setup.log());
+    this.lazyResults = new LazyResults(setup.log());
     this.driver =
         Driver.start(
             setup.settings(),
@@ -368,7 +370,10 @@ public final class Stile implements AutoCloseable {
    * not done, the call returns at once, and the lock is held until that future is done. In place of
    * a plain {@link CompletableFuture} the caller gets one that completes after the release, and
    * reports a loss. A future of another class is returned as it is, and a loss is only logged.
-   * Other lazy results, such as streams and publishers, run without the lock.
+   *
+   * <p><b>A lazy result runs without the lock.</b> The client warns, once for each block in the
+   * code, of a reactive type such as {@code Mono}, of Kotlin's {@code Flow} and {@code Sequence},
+   * and of a stream with an operation such as {@code map}.
    *
    * <p>Cancelling the returned future cancels the work's future, which releases the lock. <b>The
    * task behind a cancelled future may go on</b>, as that of {@link CompletableFuture#supplyAsync}
@@ -383,7 +388,8 @@ public final class Stile implements AutoCloseable {
   public <T extends @Nullable Object, E extends Exception> T callLocked(
       String key, LockOptions options, LockedCallable<T, E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    return acquire(key, options.blockTerms(key)).callAndClose(work);
+    T result = acquire(key, options.blockTerms(key)).callAndClose(work);
+    return lazyResults.check(result, work, key);
   }
 
   /** Calls {@link #callLockedAsync(String, LockOptions, Function)} with the default options. */
@@ -405,7 +411,8 @@ public final class Stile implements AutoCloseable {
   public <T extends @Nullable Object> CompletableFuture<T> callLockedAsync(
       String key, LockOptions options, Function<StileLock, ? extends CompletionStage<T>> work) {
     requireNonNull(work, "work");
-    return AsyncBlock.start(driver, acquireAsync(key, options), work);
+    return AsyncBlock.start(
+        driver, acquireAsync(key, options), work, result -> lazyResults.check(result, work, key));
   }
 
   /** Calls {@link #runLocked(String, LockOptions, LockedRunnable)} with the default options. */
@@ -474,7 +481,11 @@ public final class Stile implements AutoCloseable {
       throws E, InterruptedException {
     requireNonNull(work, "work");
     Optional<StileLock> lock = acquireIfFree(key, options);
-    return lock.isPresent() ? Optional.ofNullable(lock.get().callAndClose(work)) : Optional.empty();
+    if (lock.isEmpty()) {
+      return Optional.empty();
+    }
+    T result = lock.get().callAndClose(work);
+    return Optional.ofNullable(lazyResults.check(result, work, key));
   }
 
   /** Calls {@link #lead(String, LockOptions, LockedRunnable)} with the default options. */
@@ -761,7 +772,9 @@ public final class Stile implements AutoCloseable {
       Collection<String> keys, LockOptions options, LockGroup.Work<T, E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
-    return acquireAll(keys, options, /* inBlock= */ true).callAndClose(work);
+    LockGroup group = acquireAll(keys, options, /* inBlock= */ true);
+    String firstKey = group.locks().keySet().iterator().next();
+    return lazyResults.check(group.callAndClose(work), work, firstKey);
   }
 
   private Duration since(long start) {

@@ -165,7 +165,7 @@ public final class Wire {
   }
 
   /** Returns bytes as text that is safe in a log or on a terminal: SPEC.md 2.8. */
-  static String show(String bytes) {
+  public static String show(String bytes) {
     return escape(decode(bytes));
   }
 
