@@ -9,7 +9,6 @@ import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -39,7 +38,6 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     implements SmartInitializingSingleton {
   private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
   private final Map<Class<?>, List<Method>> checked = new ConcurrentHashMap<>();
-  private final Set<String> lockingBeans = ConcurrentHashMap.newKeySet();
   private ConfigurableListableBeanFactory beans;
   private SingletonSupplier<Stile> client;
 
@@ -61,6 +59,7 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     super.setBeanFactory(factory);
     beans = (ConfigurableListableBeanFactory) factory;
     client = SingletonSupplier.of(() -> beans.getBean(Stile.class));
+    ClientCloser.addTo(beans);
   }
 
   /** Reaches the transaction managers that this post-processor has not seen. */
@@ -110,31 +109,13 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     if (LockedMethod.HAS_TRANSACTIONS) {
       CommitCheck.addTo(bean);
     }
-    if (bean instanceof Stile) {
-      lockingBeans.forEach(lockingBean -> beans.registerDependentBean(beanName, lockingBean));
-    }
-    check(targetClassOf(bean), beanName);
+    lockedMethodsOf(targetClassOf(bean));
     if (Proxy.isProxyClass(bean.getClass())) {
       for (Class<?> type : bean.getClass().getInterfaces()) {
-        check(type, beanName);
+        lockedMethodsOf(type);
       }
     }
     return super.postProcessAfterInitialization(bean, beanName);
-  }
-
-  /**
-   * Checks a type of a bean. If it has locked methods, Spring must destroy the bean, and so the
-   * beans that depend on it, before the client.
-   */
-  private void check(Class<?> type, String beanName) {
-    if (!lockedMethodsOf(type).isEmpty() && lockingBeans.add(beanName)) {
-      for (String clientName : beans.getBeanNamesForType(Stile.class, true, false)) {
-        // Any sooner, Spring would take a @DependsOn of the client for a cycle.
-        if (beans.containsSingleton(clientName)) {
-          beans.registerDependentBean(clientName, beanName);
-        }
-      }
-    }
   }
 
   /** Checks the methods of a type, once, and returns those that have the annotation. */

@@ -9,7 +9,7 @@ import java.util.logging.Logger;
 /** Collects what the annotation logs, or the lines with another beginning. */
 final class Warnings extends Handler implements AutoCloseable {
   final List<String> lines = new CopyOnWriteArrayList<>();
-  private final Logger logger = Logger.getLogger("io.github.stilelock");
+  private final Logger logger;
 
   private final String beginning;
 
@@ -18,6 +18,11 @@ final class Warnings extends Handler implements AutoCloseable {
   }
 
   Warnings(String beginning) {
+    this("io.github.stilelock", beginning);
+  }
+
+  Warnings(String loggerName, String beginning) {
+    this.logger = Logger.getLogger(loggerName);
     this.beginning = beginning;
     logger.addHandler(this);
   }
