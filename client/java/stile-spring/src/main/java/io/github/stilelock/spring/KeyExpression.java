@@ -1,6 +1,5 @@
 package io.github.stilelock.spring;
 
-import io.github.stilelock.Stile;
 import java.lang.reflect.Method;
 import java.time.temporal.TemporalAccessor;
 import java.util.HashMap;
@@ -61,13 +60,14 @@ final class KeyExpression {
     shared.setBeanResolver(new BeanFactoryResolver(beans));
   }
 
+  /** Returns the text of the key, for a {@link KeyMapper}. */
   String evaluate(@Nullable Object[] arguments) {
     var context = new StandardEvaluationContext();
     shared.applyDelegatesTo(context);
     positions.forEach((name, position) -> context.setVariable(name, arguments[position]));
     String text = textOf(valueOf(expression, new ExpressionState(context)));
     Assert.isTrue(!text.isEmpty(), "the key is empty");
-    return Stile.keyOf(text);
+    return text;
   }
 
   /** Joins texts itself, to see each part. */

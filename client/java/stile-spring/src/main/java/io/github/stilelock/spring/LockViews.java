@@ -9,15 +9,19 @@ import java.time.Duration;
 import java.util.UUID;
 
 /** Maps the keys of a registry to locks. */
-record LockViews(Stile client, String keyPrefix, LockOptions options) {
+record LockViews(Stile client, String keyPrefix, LockOptions options, KeyMapper keyMapper) {
   LockViews {
     requireNonNull(client, "client");
     requireNonNull(keyPrefix, "keyPrefix");
     requireNonNull(options, "options");
   }
 
+  LockViews(Stile client, String keyPrefix, LockOptions options) {
+    this(client, keyPrefix, options, new KeyMapper("the LockRegistry"));
+  }
+
   LockViews withLease(Duration lease) {
-    return new LockViews(client, keyPrefix, options.withLease(lease));
+    return new LockViews(client, keyPrefix, options.withLease(lease), keyMapper);
   }
 
   LockView get(Object lockKey) {
@@ -29,6 +33,6 @@ record LockViews(Stile client, String keyPrefix, LockOptions options) {
       throw new IllegalArgumentException(
           "lockKey is a " + lockKey.getClass().getName() + ": convert it to a string");
     }
-    return client.asLock(Stile.keyOf(keyPrefix + lockKey), options);
+    return client.asLock(keyMapper.keyOf(keyPrefix + lockKey, client), options);
   }
 }

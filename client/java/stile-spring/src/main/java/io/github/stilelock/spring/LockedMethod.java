@@ -43,6 +43,7 @@ final class LockedMethod {
 
   private final String name;
   private final KeyExpression key;
+  private final KeyMapper keyMapper;
   private final LockOptions options;
   private final boolean skipIfBusy;
   private final @Nullable Object skipped;
@@ -50,6 +51,7 @@ final class LockedMethod {
 
   LockedMethod(Method method, WithLock settings, ConfigurableBeanFactory beans) {
     name = describe(method, settings);
+    keyMapper = new KeyMapper(name);
     try {
       LateWork.checkSignature(method);
       skipIfBusy = hasAnnotation(method, SkipIfBusy.class);
@@ -108,7 +110,7 @@ final class LockedMethod {
   }
 
   @Nullable Object call(Stile client, MethodInvocation call) throws Throwable {
-    String key = keyOf(call);
+    String key = keyMapper.keyOf(textOfKey(call), client);
     CurrentLock outer = CurrentLock.find(key);
     if (outer != null) {
       return reenter(outer, call);
@@ -139,7 +141,7 @@ final class LockedMethod {
     return result.orElse(skipped);
   }
 
-  private String keyOf(MethodInvocation call) {
+  private String textOfKey(MethodInvocation call) {
     try {
       return key.evaluate(call.getArguments());
     } catch (RuntimeException e) {

@@ -61,7 +61,9 @@ public @interface WithLock {
   /**
    * Returns a SpEL expression for the key. It may use arguments ({@code #id}, or {@code #p0} for
    * the first) and beans ({@code @tenants.current()}). The key is {@link Stile#keyOf} of the
-   * result, so any text is valid.
+   * result, so any text is valid. A direct call must pass its text through {@code keyOf} to take
+   * the same lock. The method logs a warning the first time that {@code keyOf} changes a text that
+   * was a valid key already.
    *
    * <p>The result, and each value that {@code +} joins to a text, must be a text, number, boolean,
    * UUID, enum constant or date. Null, and objects whose text may differ between machines, cause an

@@ -10,6 +10,7 @@ import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
 import java.util.ConcurrentModificationException;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AutoClose;
@@ -31,6 +32,17 @@ class StileLockRegistryTest {
     assertThat(node.isHeld("order%2042")).isTrue();
     registry.obtain("order 42").unlock();
     await().until(() -> !node.isHeld("order%2042"));
+  }
+
+  @Test
+  void firstValidKeyThatIsRewrittenGetsAWarning() {
+    try (var warnings = new Warnings("the LockRegistry")) {
+      List.of("plain", "not valid", "josé", "a%20b").forEach(registry::obtain);
+      assertThat(warnings.lines)
+          .singleElement()
+          .asString()
+          .contains("takes the key \"jos%C3%A9\" for \"josé\"");
+    }
   }
 
   @Test

@@ -105,6 +105,41 @@ class WithLockStartupTest {
                     .hasMessageContainingAll("Configurable.run", reason));
   }
 
+  static class Pages {
+    @WithLock(key = "#text")
+    String edit(String text) {
+      return CurrentLock.get().key();
+    }
+
+    @WithLock(key = "#text")
+    String delete(String text) {
+      return CurrentLock.get().key();
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"josé,josé", "page?id=1,page?id=1", "a%20b,a%20b", "a\u2028b,a\\u2028b"})
+  void eachMethodWarnsOnceOfAValidKeyThatItRewrites(String text, String shown) {
+    try (var warnings = new Warnings()) {
+      runner
+          .withBean(Pages.class)
+          .run(
+              context -> {
+                Pages pages = context.getBean(Pages.class);
+                List.of("plain", "not valid", "?", "é".repeat(128)).forEach(pages::edit);
+                assertThat(warnings.lines).isEmpty();
+                assertThat(pages.edit(text)).isEqualTo(Stile.keyOf(text));
+                pages.edit("zoë");
+                pages.delete(text);
+              });
+      String keys = "takes the key \"%s\" for \"%s\"".formatted(Stile.keyOf(text), shown);
+      assertThat(warnings.lines)
+          .satisfiesExactly(
+              line -> assertThat(line).contains("Pages.edit", keys, "Stile.keyOf"),
+              line -> assertThat(line).contains("Pages.delete", keys, "Stile.keyOf"));
+    }
+  }
+
   @Test
   void missingParameterNamesAreExplained() throws Exception {
     Method withoutNames = String.class.getMethod("concat", String.class);
