@@ -15,6 +15,8 @@
   <properties>
     <spring-boot.version>4.2.0</spring-boot.version>
     <other-boot.health>spring-boot-actuator</other-boot.health>
+    <kotlin.version>2.4.21</kotlin.version>
+    <excludedGroups>kotlin</excludedGroups>
   </properties>
 
   <dependencyManagement>
@@ -154,4 +156,27 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- For the script check-versions. Kotlin's compiler is too large and too slow for each build. -->
+    <profile>
+      <id>kotlin</id>
+      <properties>
+        <excludedGroups />
+      </properties>
+      <dependencies>
+        <dependency>
+          <groupId>org.jetbrains.kotlin</groupId>
+          <artifactId>kotlin-compiler-embeddable</artifactId>
+          <version>${kotlin.version}</version>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>org.jetbrains.kotlinx</groupId>
+          <artifactId>kotlinx-coroutines-reactor</artifactId>
+          <scope>test</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>
