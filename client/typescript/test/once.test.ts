@@ -382,7 +382,7 @@ test("a record of a longer period skips the job, with a warning that names the c
 	}
 	assert.equal((await warningsOfSkip(60_000, at, at + 65_001)).length, 1);
 	assert.deepEqual(await warningsOfSkip(60_000, at, at + 65_000), []);
-	assert.deepEqual(await warningsOfSkip({ every: "month" }, 8.64e15 - 10_000, 8.64e15), []);
+	assert.deepEqual(await warningsOfSkip({ every: "month" }, 8.64e15 - 6000, 8.64e15), []);
 });
 
 test("a record of the same period gives no warning, also when the clocks change", async () => {
