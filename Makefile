@@ -27,7 +27,7 @@
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make released-tests    each release's own tests of its clients against today's clients
 #   make vulnerabilities   govulncheck on all Go modules; it needs the internet
-#   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
+#   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy, and free-threaded
 #   make java-versions     the Java client, built and tested with its oldest and newest JDK
 #   make node-versions     the TypeScript client, installed and tested with its oldest and newest Node.js
 #   make rust-versions     the Rust client's tests with the Rust of the PATH; GitHub runs them with the oldest and the newest
