@@ -82,7 +82,7 @@ linters:
       - ^server/config/(cluster|config|duration|origin|sources)\.go$
       - ^server/config/(cluster|config|reference|secure)_test\.go$
       - ^server/deploy/doc\.go$
-      - ^server/deploy/(container|documents|kubernetes|metrics|rules|scripts|sections|settings|systemd)_test\.go$
+      - ^server/deploy/(container|kubernetes|metrics|rules|scripts|settings|systemd)_test\.go$
       - ^server/deploy/workflows_test\.go$
       - ^server/deploy/cmd/stile-extras/(docs|docs_test|main|pages_test)\.go$
       - ^server/deploy/snapshot/(doc|open_test|snapshot_test)\.go$

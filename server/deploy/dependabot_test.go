@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"path"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,12 +55,12 @@ func readDependabot(t *testing.T) map[watchedDirectory]bool {
 
 func TestDependabotWatchesEveryManifest(t *testing.T) {
 	needed := map[watchedDirectory]bool{{"github-actions", "/"}: true}
-	patterns := []string{":(exclude,glob)**/testdata/**"}
+	args := []string{"-C", "../..", "ls-files", "--cached", "--others", "--exclude-standard", "--", ":(exclude,glob)**/testdata/**"}
 	for name := range ecosystems {
-		patterns = append(patterns, ":(glob)**/"+name)
+		args = append(args, ":(glob)**/"+name)
 	}
-	for file := range sources(t, patterns...) {
-		name := strings.TrimPrefix(filepath.ToSlash(file), "../..")
+	for file := range strings.FieldsSeq(output(t, "git", args...)) {
+		name := "/" + file
 		needed[watchedDirectory{ecosystems[path.Base(name)], path.Dir(name)}] = true
 	}
 	watched := readDependabot(t)

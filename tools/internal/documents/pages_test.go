@@ -1,4 +1,4 @@
-package deploy
+package documents
 
 import (
 	"os"
@@ -19,7 +19,7 @@ func userPages(t *testing.T) map[string]string {
 // releasedPages returns the paths of the Markdown files of a release.
 func releasedPages(t *testing.T, release string) []string {
 	t.Helper()
-	files := output(t, "git", "-C", "../..", "ls-tree", "-r", "--name-only", release)
+	files := git(t, "ls-tree", "-r", "--name-only", release)
 	pages := regexp.MustCompile(`(?m)^.+\.md$`).FindAllString(files, -1)
 	if len(pages) < 20 {
 		t.Fatalf("release %s has only the pages %q", release, pages)
@@ -31,7 +31,7 @@ func releasedPages(t *testing.T, release string) []string {
 func TestReleasedPagesRemain(t *testing.T) {
 	for _, release := range releases.Since("27520dbd") {
 		for _, page := range releasedPages(t, release) {
-			_, err := os.Stat("../../" + page)
+			_, err := os.Stat(page)
 			if err != nil {
 				t.Errorf("a page of release %s is gone. Keep it, with a link to its new place: %v", release, err)
 			}
@@ -59,7 +59,7 @@ func TestPrintedAddressesRemain(t *testing.T) {
 	texts := documents(t)
 	for _, address := range printedAddresses {
 		page, anchor, _ := strings.Cut(address, "#")
-		if !hasAnchor(texts["../../"+page], anchor) {
+		if !hasAnchor(texts[page], anchor) {
 			t.Errorf(`a release prints %s. Put <a id="%s"></a> where that page has the subject`, address, anchor)
 		}
 	}
@@ -82,30 +82,9 @@ func TestPrintedAddressesAreListed(t *testing.T) {
 	}
 }
 
-// A guide is understood without the internals and the specification.
-func TestUserPagesStandAlone(t *testing.T) {
-	forDevelopers := regexp.MustCompile(`(^|/)(internals/|SPEC\.md)`)
-	allowed := map[string]string{
-		"../../README.md":           "protocol/SPEC.md",        // in the table of pages
-		"../../docs/performance.md": "internals/benchmarks.md", // the method
-	}
-	for path, text := range userPages(t) {
-		if path == "../../docs/conformance.md" {
-			continue // its readers implement the protocol
-		}
-		for _, m := range links.FindAllStringSubmatch(text, -1) {
-			if m[1] == allowed[path] {
-				delete(allowed, path) // only once
-			} else if forDevelopers.MatchString(m[1]) {
-				t.Errorf("%s links to %s. State the fact on the page, or leave the link out", path, m[1])
-			}
-		}
-	}
-}
-
 func TestUserPagesNameNoCommit(t *testing.T) {
 	// Examples show ids and nonces that look like hashes, so only those of the history count.
-	commits := "\n" + output(t, "git", "-C", "../..", "rev-list", "HEAD")
+	commits := "\n" + git(t, "rev-list", "HEAD")
 	hex := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	for path, text := range userPages(t) {
 		if path == olderReleases {

@@ -1,4 +1,4 @@
-package deploy
+package documents
 
 import (
 	"path/filepath"
@@ -50,7 +50,7 @@ func TestCitedPages(t *testing.T) {
 	exists := map[string]bool{}
 	for path := range documents(t) {
 		exists[filepath.Base(path)] = true
-		exists[strings.TrimPrefix(path, "../../")] = true
+		exists[path] = true
 	}
 	// The Makefile also names files that it writes.
 	for path, text := range sources(t, ".", ":!Makefile") {

@@ -1,4 +1,4 @@
-package deploy
+package documents
 
 import (
 	"path/filepath"
@@ -105,7 +105,7 @@ func (c clientSource) text(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder
 	for _, glob := range c.files {
-		files, err := filepath.Glob(filepath.Join("../..", glob))
+		files, err := filepath.Glob(glob)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no file matches %s: %v", glob, err)
 		}
@@ -122,7 +122,7 @@ func (c clientSource) text(t *testing.T) string {
 func (c clientSource) column(t *testing.T, page string) []string {
 	t.Helper()
 	var spans []string
-	for _, table := range captured(read(t, "../../docs/"+page), `((?:^\|.*\n)+)`) {
+	for _, table := range captured(read(t, "docs/"+page), `((?:^\|.*\n)+)`) {
 		header, rows, _ := strings.Cut(table, "\n")
 		headings := strings.Split(header, "|")
 		column := slices.Index(headings, " "+c.language+" ")
