@@ -97,7 +97,7 @@ FAULT_TEST = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/clust
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory.
-test test-alloc test-all test-slow test-seeds test-faults faults race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test test-alloc test-stile test-all test-slow test-seeds test-faults faults race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # What --version says. A checkout without git builds too.
 COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
@@ -110,7 +110,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 	-X main.commit=$(COMMIT) $(if $(VERSION),-X main.release=$(VERSION))
 
 .DEFAULT_GOAL := build
-.PHONY: help build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench sim failover-report conformance mutants \
+.PHONY: help build demo spec fence-demo run test test-alloc test-stile test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build \
 	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests vulnerabilities stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
@@ -212,11 +212,11 @@ mutants:
 	    failed="$$failed $$half"; \
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-test: ## run the quick tests, in two minutes and with only Go; every change must pass them
+test: ## run the quick tests, which need only Go and git; every change must pass them
 	@# Most of these tests allocate much and keep little, so collecting less often saves time.
 	GOGC=400 tools/test.sh quick -tags invariants -skip Alloc -p 3
 	@# The demo mostly waits, and needs only the node.
-	@$(MAKE) $(call JOBS,2) demo test-alloc PROGRAMS=./server/cmd/stiled
+	@$(MAKE) $(call JOBS,2) demo test-alloc test-stile PROGRAMS=./server/cmd/stiled
 	@echo '*** LEFT TO make test-all: the Go packages that tools/test.sh lists as slow, more seeds of the simulator, the'
 	@echo '*** certificates, the clients in other languages, and the checks of format, lint, API and installs.'
 
@@ -224,10 +224,14 @@ test: ## run the quick tests, in two minutes and with only Go; every change must
 test-alloc:
 	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
 
+# A few cases of the program stile. test-slow runs all of them.
+test-stile:
+	@tools/test.sh ./tools/cmd/stile -run '^Test(LockRuns|LockExcludes|LockNotObtained|Once)$$'
+
 # In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
-test-all: test-deps ## run all other tests and checks, and install what they need; every change must pass them
+test-all: test-deps ## run all other tests and checks, and install what they need; CI runs them for every change
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site nice-test-seeds
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
 	$(MAKE) $(call JOBS,3) test-in-turn nice-api nice-test-model
