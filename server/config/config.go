@@ -23,6 +23,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/secrets"
@@ -99,7 +100,7 @@ type Config struct {
 	DiscardLog      bool `env:"-" xor:"repair" help:"In quorum mode, move the Raft log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the other nodes."`
 	ForceNewCluster bool `env:"-" xor:"repair" help:"In quorum mode, recover from the permanent loss of a majority: prepare this stopped node to form a new cluster with its locks at its next start, and exit. Changes that the node has not received are lost."`
 
-	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Run a check and exit. Without a value, or with config, validate the settings, secrets, certificates and accounts, without opening a port or writing a file. The other values ask the node that runs on this machine with the same --admin and --tls-cert: healthz passes if the process responds, readyz if the node serves or redirects clients, and active if the node serves clients itself. The exit status is 0 if the check passes, and 1 if the running node fails it."`
+	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Run a check and exit. Without a value, or with config, validate the settings, secrets, certificates and accounts, without opening a port or writing a file. The other values ask the node that runs on this machine with the same --admin: healthz passes if the process responds, readyz if the node serves or redirects clients, and active if the node serves clients itself. The exit status is 0 if the check passes, and 1 if the running node fails it."`
 	Version bool   `env:"-" help:"Print the version and exit."`
 
 	// The secrets from the files above, nil without the file. Reload replaces them.
@@ -219,7 +220,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		}
 	}
 	if file := new(fs.PathError); errors.As(err, &file) {
-		err = Temporary{err} // --config can't be read
+		err = Temporary{access.InUserFile(err, file.Path)} // --config can't be read
 	}
 	if err != nil {
 		return nil, from.explain(explainUsage(parser.Model, err))

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/epochclock"
 	"github.com/stile-lock/stile/server/internal/versions"
@@ -72,12 +73,15 @@ type Store struct {
 // OpenStore opens the state directory, which it creates if necessary, and locks it against other
 // processes until Close. Every error names the directory and says what to do.
 func OpenStore(dir string) (*Store, error) {
+	remedy := func(err error) string {
+		return cmp.Or(access.StateDirAdvice(err, dir), "choose another with --state-dir")
+	}
 	if err := disk.MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("state directory %s can't be created: %w; choose another with --state-dir", dir, err)
+		return nil, fmt.Errorf("state directory %s can't be created: %w; %s", dir, err, remedy(err))
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("state directory %s can't be written: %w; choose another with --state-dir", dir, err)
+		return nil, fmt.Errorf("state directory %s can't be written: %w; %s", dir, err, remedy(err))
 	}
 	// The kernel releases the lock when the process ends.
 	if err := disk.Lock(lock); err != nil {
@@ -257,7 +261,7 @@ func (s *Store) read() (r record, err error) {
 		return r, nil
 	}
 	if err != nil {
-		return r, fmt.Errorf("epoch file can't be read: %w", err)
+		return r, fmt.Errorf("epoch file can't be read: %w", access.InStateDir(err, s.dir))
 	}
 	r, version, err := decodeEpoch(string(raw))
 	if err != nil {
@@ -312,7 +316,7 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 			s.tried = p
 		}
 		began := time.Now()
-		err := s.put(s.recordOf(s.tried, learned))
+		err := access.InStateDir(s.put(s.recordOf(s.tried, learned)), s.dir)
 		if err == nil {
 			s.took.Store(int64(time.Since(began)))
 		}

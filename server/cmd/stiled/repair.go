@@ -10,6 +10,7 @@ import (
 
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -52,6 +53,7 @@ func repair(cfg *config.Config) (string, error) {
 	}
 	if cfg.DiscardLog {
 		kept, err := node.DiscardQuorumLog(cfg.StateDir)
+		err = access.InStateDir(err, cfg.StateDir)
 		if kept == "" {
 			return fmt.Sprintf(discarded, "No file of the log was left. If the log is on a volume that is not mounted, empty that volume before you mount it again."), err
 		}
@@ -59,7 +61,7 @@ func repair(cfg *config.Config) (string, error) {
 	}
 	position, err := node.ForceNewCluster(cfg.StateDir)
 	if err != nil {
-		return "", err
+		return "", access.InStateDir(err, cfg.StateDir)
 	}
 	epoch := store.Known()
 	epoch.N = max(epoch.N, store.Second(time.Now())) + skippedEpochs

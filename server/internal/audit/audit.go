@@ -5,6 +5,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -19,6 +20,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 )
@@ -340,7 +342,8 @@ func (l *Log) write(lines []byte) {
 		l.failure.Store(nil)
 		return
 	}
-	l.failure.Store(new(err.Error() + ": check its disk and its rights"))
+	remedy := cmp.Or(access.LogFileAdvice(err, l.path), "check its disk and its rights")
+	l.failure.Store(new(err.Error() + ": " + remedy))
 	l.Drop(bytes.Count(all[max(written, len(head)):], []byte("\n")))
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/transport"
 )
@@ -51,7 +52,7 @@ func (a *peerAddresses) load(peers cluster.List) (stored map[string]netip.Addr, 
 		return nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, access.InStateDir(err, filepath.Dir(a.path))
 	}
 	err = json.Unmarshal(text, &stored)
 	if err != nil {
@@ -97,5 +98,6 @@ func (a *peerAddresses) store() error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(a.path, append(text, '\n'))
+	err = disk.Replace(a.path, append(text, '\n'))
+	return access.InStateDir(err, filepath.Dir(a.path))
 }

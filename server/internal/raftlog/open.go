@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/quorum"
@@ -68,6 +69,11 @@ func Existed(stateDir string) bool {
 // Open opens the log in a state directory. An empty directory gets a new log, and with it the node a new identity.
 // The error is ErrSettings if the log belongs to another node, or to a cluster that is too different from the peers.
 func Open(cfg Config) (*Log, error) {
+	l, err := open(cfg)
+	return l, access.InStateDir(err, cfg.StateDir)
+}
+
+func open(cfg Config) (*Log, error) {
 	if !Existed(cfg.StateDir) {
 		err := expectNewLog(cfg.StateDir)
 		if err != nil {

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"iter"
 	"log/slog"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -119,7 +121,8 @@ func (w *Writer) Run(quit <-chan struct{}) {
 			return
 		}
 	}
-	w.observer.Failed("the log can't be written: " + err.Error() + "; check the disk of that file, and its free space")
+	remedy := cmp.Or(access.StateDirAdvice(err, w.files.stateDir), "check the disk of that file, and its free space")
+	w.observer.Failed("the log can't be written: " + err.Error() + "; " + remedy)
 	_ = w.wal.Close() // the first error counts
 }
 

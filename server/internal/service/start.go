@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -28,7 +30,8 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 	if cfg.AuditLog != "" {
 		var err error
 		if rc.Audit, err = audit.Open(cfg.AuditLog, cfg.AuditPrefixes, log); err != nil {
-			return fmt.Errorf("--audit-log: %w; give a file in a directory that the node can write", err)
+			remedy := cmp.Or(access.LogFileAdvice(err, cfg.AuditLog), "give a file in a directory that the node can write")
+			return fmt.Errorf("--audit-log: %w; %s", err, remedy)
 		}
 		s.atClose(func() { rc.Audit.Close(auditAtExit) })
 	}

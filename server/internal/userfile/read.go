@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/access"
 )
 
 const (
@@ -169,7 +171,7 @@ var loadFile = func(name string, limit int) File {
 	// Without O_NONBLOCK, opening a named pipe waits for a writer, even after the pipe was removed.
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return File{Err: err}
+		return File{Err: access.InUserFile(err, name)}
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
