@@ -19,7 +19,8 @@ const checkTimeout = 3 * time.Second
 // Check sends one of the requests that need no secret (healthz, readyz or active) to
 // the admin server that listens on this machine. It returns the text of a response
 // with status 200; that of any other response is the error. Secure is whether the
-// server has a TLS configuration.
+// server is known to have a TLS configuration: a container's health check does not
+// see the flags of its node, so Check also finds that out by itself.
 func Check(listen string, secure bool, path string) (text string, err error) {
 	if listen == "" {
 		return "", errors.New("--admin is off, so there is no server to check: turn this check off too")
@@ -42,6 +43,12 @@ func Check(listen string, secure bool, path string) (text string, err error) {
 		DisableKeepAlives: true,
 	}}
 	resp, err := client.Get(scheme + "://localhost/" + path)
+	// No probe has this status. It is the answer of an HTTPS server to plain HTTP.
+	needsTLS := err == nil && scheme == "http" && resp.StatusCode == http.StatusBadRequest
+	if needsTLS {
+		_ = resp.Body.Close()
+		resp, err = client.Get("https://localhost/" + path)
+	}
 	if err != nil {
 		var timeout net.Error
 		if errors.As(err, &timeout) && timeout.Timeout() {

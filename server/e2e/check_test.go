@@ -37,6 +37,7 @@ func TestCheck(t *testing.T) {
 		"everywhere":        {"", []string{secret}},
 		"loopback with TLS": {"127.0.0.1", []string{"--tls-cert=" + cert, "--tls-key=" + key}},
 		"TLS":               {"0.0.0.0", []string{"--tls-cert=" + cert, "--tls-key=" + key, secret}},
+		"mTLS":              {"0.0.0.0", []string{"--tls-cert=" + cert, "--tls-key=" + key, "--tls-client-ca=" + ca.File, "--proxy-protocol", secret}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -51,6 +52,8 @@ func TestCheck(t *testing.T) {
 			for _, question := range []string{"healthz", "readyz", "active"} {
 				check(t, 0, "ok", asks(question)...)
 			}
+			// The image's health check gets none of the node's flags.
+			check(t, 0, "ok", "--check=healthz", "--admin=127.0.0.1:"+port)
 			// What the node has read is not read again.
 			check(t, 0, "ok", append(asks("readyz"), "--cluster-secret-file="+filepath.Join(n.dir, "gone"))...)
 			n.signal(syscall.SIGSTOP)
