@@ -113,6 +113,9 @@ func TestDockerRun(t *testing.T) {
 	if c.Replication != "quorum" || !strings.Contains(line[1], "-v stile:/var/lib/stile") {
 		t.Errorf("a restart of the container frees its locks: %s", line[0])
 	}
+	if !strings.Contains(line[1], "--restart always") {
+		t.Errorf("the node does not start again after a crash or a reboot: %s", line[0])
+	}
 	for _, addr := range []string{c.Listen, c.Admin} {
 		port, reachable := strings.CutPrefix(addr, "0.0.0.0:")
 		if !reachable || !strings.Contains(line[1], "-p 127.0.0.1:"+port+":"+port) {
@@ -121,18 +124,34 @@ func TestDockerRun(t *testing.T) {
 	}
 }
 
-func TestCompose(t *testing.T) {
+func loadCompose(t *testing.T, variables types.Mapping) *types.Project {
+	t.Helper()
 	dir, err := filepath.Abs("docker")
 	if err != nil {
 		t.Fatal(err)
 	}
 	project, err := loader.LoadWithContext(t.Context(), types.ConfigDetails{
-		WorkingDir: dir, Environment: types.Mapping{},
+		WorkingDir: dir, Environment: variables,
 		ConfigFiles: []types.ConfigFile{{Filename: filepath.Join(dir, "compose.yaml")}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return project
+}
+
+func TestComposeVariables(t *testing.T) {
+	project := loadCompose(t, types.Mapping{"STILE_IMAGE": "mine", "STILE_REPLICATION": "async"})
+	for name, service := range project.Services {
+		mode := service.Environment["STILE_REPLICATION"]
+		if service.Image != "mine" || mode == nil || *mode != "async" {
+			t.Errorf("%s ignores a variable: %+v", name, service)
+		}
+	}
+}
+
+func TestCompose(t *testing.T) {
+	project := loadCompose(t, types.Mapping{})
 	if len(project.Services) != 3 {
 		t.Fatalf("it has %d services, want 3", len(project.Services))
 	}
@@ -147,6 +166,9 @@ func TestCompose(t *testing.T) {
 		}
 		c := settings(t, service.Command, env, files)
 		member(t, c, i)
+		if c.Replication != "quorum" {
+			t.Errorf("%s runs in %s mode, so `docker compose up` frees all locks after a change", name, c.Replication)
+		}
 		if got := c.PeerList[i].Addr; got != name+":5625" {
 			t.Errorf("%s is known as %s", name, got)
 		}
@@ -194,7 +216,7 @@ func TestCompose(t *testing.T) {
 		t.Fatalf("the head makes the secrets %q", made)
 	}
 	for _, s := range strings.Fields(made[1]) {
-		if got := project.Secrets[s].File; got != filepath.Join(dir, "secrets", s) {
+		if got := project.Secrets[s].File; got != filepath.Join(project.WorkingDir, "secrets", s) {
 			t.Errorf("the head makes the secret %s; it is read from %q", s, got)
 		}
 	}
