@@ -108,6 +108,12 @@ nfpms:
       - src: server/deploy/systemd/stiled.yaml
         dst: /etc/stile/stiled.yaml
         type: config|noreplace
+        packager: rpm
+        file_info: *installed
+      # dpkg would stop an upgrade to ask about an edited configuration file, so postinstall.sh copies this one.
+      - src: server/deploy/systemd/stiled.yaml
+        dst: /usr/share/stile/stiled.yaml
+        packager: deb
         file_info: *installed
       - src: server/deploy/systemd/sysusers.conf
         dst: /usr/lib/sysusers.d/stile.conf
@@ -245,8 +251,10 @@ signs:
     signature: "${artifact}.sigstore.json"
     args: [sign-blob, --yes, "--bundle=${signature}", "${artifact}"]
 
+# dpkg and rpm sort these versions by the time of the commit, and below the next release. The word must sort
+# after "snapshot", which 6ec80cd6 and earlier commits have in its place, followed only by the hash.
 snapshot:
-  version_template: "{{ incpatch .Version }}-snapshot.{{ .Env.STILE_COMMIT }}"
+  version_template: "{{ incpatch .Version }}-source.{{ .Env.STILE_EPOCH }}.g{{ .Env.STILE_COMMIT }}"
 
 # The Makefile passes the release's text with --release-notes. With `changelog: {disable: true}`,
 # goreleaser would ignore that text.

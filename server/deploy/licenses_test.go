@@ -35,10 +35,13 @@ type releaseConfig struct {
 	Checksum struct {
 		Name string `json:"name_template"`
 	}
-	Signs []struct{ Signature string }
+	Signs    []struct{ Signature string }
+	Snapshot struct {
+		Version string `json:"version_template"`
+	}
 }
 
-type packedFile struct{ Src, Packager string }
+type packedFile struct{ Src, Dst, Type, Packager string }
 
 func readReleaseConfig(t *testing.T) releaseConfig {
 	t.Helper()
@@ -122,7 +125,7 @@ func TestReleaseConfigPacksThirdPartyLicenses(t *testing.T) {
 		}
 	}
 	for _, p := range config.Nfpms {
-		if !slices.Contains(p.Contents, packedFile{Src: thirdParty, Packager: p.ID}) {
+		if !slices.ContainsFunc(p.Contents, func(f packedFile) bool { return f.Src == thirdParty && f.Packager == p.ID }) {
 			t.Errorf("the %s lacks %s", p.ID, thirdParty)
 		}
 	}

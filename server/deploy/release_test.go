@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"text/template"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 func TestOnlyReleasesBecomeLatest(t *testing.T) {
@@ -16,6 +18,25 @@ func TestOnlyReleasesBecomeLatest(t *testing.T) {
 		}
 		if got := strings.Contains(string(plan), "stile:latest"); got != latest {
 			t.Errorf("%s becomes the image latest: %t, want %t", tag, got, latest)
+		}
+	}
+}
+
+// The hash has no say in the order. dpkg and rpm agree on it, because the versions first differ in a word or in a number.
+func TestBuildsOfACloneSortByTime(t *testing.T) {
+	build := func(time, commit string) string {
+		fields := strings.NewReplacer("{{ incpatch .Version }}-", "0.0.1~", "{{ .Env.STILE_EPOCH }}", time, "{{ .Env.STILE_COMMIT }}", commit)
+		return fields.Replace(readReleaseConfig(t).Snapshot.Version)
+	}
+	rising := []string{
+		"0.0.1~snapshot.999999999999", "0.0.1~snapshot.ffffffffffff", // from 6ec80cd6 and earlier commits
+		build("1800000000", "ffffffffffff"), build("1800000001", "000000000000"), "0.0.1",
+	}
+	need.InPath(t, "dpkg")
+	for i, higher := range rising[1:] {
+		err := exec.CommandContext(t.Context(), "dpkg", "--compare-versions", rising[i], "lt", higher).Run()
+		if err != nil {
+			t.Errorf("%s is no upgrade from %s: %v", higher, rising[i], err)
 		}
 	}
 }

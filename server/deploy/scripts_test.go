@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -68,7 +69,7 @@ func exists(root, name string) bool {
 
 // A purge removes the secrets, which are settings, and keeps the epoch.
 func TestPurge(t *testing.T) {
-	files := map[string]string{"etc/stile/secrets/clients": "secret", "var/lib/stile/epoch": "1"}
+	files := map[string]string{"etc/stile/secrets/clients": "secret", "etc/stile/stiled.yaml": "mine", "var/lib/stile/epoch": "1"}
 	for args, kept := range map[string]bool{"remove": true, "0": true, "1": true, "upgrade": true, "purge": false} {
 		root := tree(t, files)
 		script(t, "postremove.sh", root, "exit 0", args)
@@ -86,14 +87,57 @@ func TestPurge(t *testing.T) {
 	script(t, "postremove.sh", t.TempDir(), "exit 0", "purge")
 }
 
+const packagedSettings = "usr/share/stile/stiled.yaml"
+
+// dpkg has no file to ask about, and only a first install of the deb writes the settings.
+func TestInstallKeepsTheSettings(t *testing.T) {
+	var sources []string
+	for _, file := range readReleaseConfig(t).Nfpms[0].Contents {
+		if file.Packager != "rpm" && strings.HasPrefix(file.Type, "config") {
+			t.Errorf("an upgrade of the deb can stop at a question about %s", file.Dst)
+		}
+		if file.Dst == "/"+packagedSettings {
+			sources = append(sources, file.Src)
+		}
+	}
+	if !slices.Equal(sources, []string{"server/deploy/systemd/stiled.yaml"}) {
+		t.Errorf("/%s is made of %q", packagedSettings, sources)
+	}
+	const settings = "etc/stile/stiled.yaml"
+	for _, tt := range []struct{ args, before, want string }{
+		{"configure", "", "packaged"}, {"configure", "mine", "mine"}, {"configure 1.0.0", "mine", "mine"}, {"configure 1.0.0", "", ""}, {"1", "", ""},
+	} {
+		files := map[string]string{packagedSettings: "packaged", "etc/stile/secrets/x": ""}
+		if tt.before != "" {
+			files[settings] = tt.before
+		}
+		root := tree(t, files)
+		script(t, "postinstall.sh", root, "exit 1", strings.Fields(tt.args)...)
+		got, _ := os.ReadFile(filepath.Join(root, settings)) // a missing file counts as empty
+		if string(got) != tt.want {
+			t.Errorf("%+v: the settings are %q", tt, got)
+		}
+	}
+}
+
+// The command takes the admin port's address and TLS from the settings of the service.
+func TestWaitingForANode(t *testing.T) {
+	command := "until " + strings.TrimPrefix(unit(t)["ExecStart"][0], "/usr/bin/") + " --check readyz; do sleep 1; done"
+	for _, name := range []string{"scripts/postinstall.sh", "systemd/stiled.yaml", "../../docs/upgrades.md"} {
+		if !strings.Contains(read(t, name), "timeout 60 sh -c '"+command+"'") {
+			t.Errorf("%s does not wait with: %s", name, command)
+		}
+	}
+}
+
 // The group owns the directory of secrets, and the script prints the next steps.
 func TestInstall(t *testing.T) {
 	group := fmt.Sprintf("root:x:0:\nstile:x:%d:\n", os.Getgid())
-	root := tree(t, map[string]string{"etc/group": group, "etc/stile/secrets/x": "", "usr/lib/sysusers.d/stile.conf": read(t, "systemd/sysusers.conf")})
+	root := tree(t, map[string]string{"etc/group": group, "etc/stile/secrets/x": "", packagedSettings: "", "usr/lib/sysusers.d/stile.conf": read(t, "systemd/sysusers.conf")})
 	if said := script(t, "postinstall.sh", root, "exit 1", "configure"); strings.Contains(said, "there is no group") || strings.Contains(said, "systemctl") {
 		t.Errorf("in another root it says %q", said)
 	}
-	root = tree(t, map[string]string{"etc/group": "root:x:0:\n", "etc/stile/secrets/x": ""})
+	root = tree(t, map[string]string{"etc/group": "root:x:0:\n", "etc/stile/secrets/x": "", packagedSettings: ""})
 	if said := script(t, "postinstall.sh", root, "exit 1", "configure"); !strings.Contains(said, "chgrp stile /etc/stile/secrets") {
 		t.Errorf("without the group it says %q", said)
 	}

@@ -20,13 +20,20 @@ else
 	echo "stile: there is no group stile: make the user and the group stile, then: chgrp stile /etc/stile/secrets" >&2
 fi
 
+# At a first install, dpkg passes "configure" and no earlier version. The rpm contains this file itself.
+settings="$root/etc/stile/stiled.yaml"
+if [ "$1" = configure ] && [ -z "$2" ] && [ ! -e "$settings" ] && [ ! -L "$settings" ]; then
+	install -m 644 "$root/usr/share/stile/stiled.yaml" "$settings"
+fi
+
 if [ -n "$root" ]; then
 	:
 elif [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	if systemctl is-active --quiet stiled.service; then
 		echo "stile: the old stiled still runs; when it suits, one node after the other: systemctl restart stiled"
-		echo "stile: then wait for it before the next: curl -fsS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:5626/readyz"
+		echo "stile: the restart frees all locks if this node has no peers and is not in quorum mode"
+		echo "stile: in a cluster, wait for each node before the next: timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'"
 	else
 		echo "stile: settings are in /etc/stile/stiled.yaml; to start: systemctl enable --now stiled"
 	fi

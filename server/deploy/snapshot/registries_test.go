@@ -27,7 +27,8 @@ func packageSums(t *testing.T, dist string) string {
 }
 
 func TestAllPackagesHaveOneVersion(t *testing.T) {
-	base, commit, _ := strings.Cut(version(t), "-snapshot.")
+	base, build, _ := strings.Cut(version(t), "-source.")
+	_, commit, _ := strings.Cut(build, ".g")
 	semver, python := base+"-snapshot.g"+commit, base+".dev0+g"+commit
 	one(t, "packages/pypi/stile_lock-"+python+"-py3-none-any.whl")
 	one(t, "packages/pypi/stile_server-"+python+"-py3-none-win_arm64.whl")

@@ -164,7 +164,7 @@ func extras(t *testing.T, files contents, bash, zsh, fish string) {
 
 // installs are the commands of the README that take files: all words after the
 // mode that are no path of the system.
-var installs = regexp.MustCompile(`(?m)^    install (?:-D )?-m [0-9]+ (?:-t \S+ )?((?:[a-z][a-z0-9./-]* ?)+)(?:/\S*)?$`)
+var installs = regexp.MustCompile(`(?m)^    (?:test -e \S+ \|\| )?install (?:-D )?-m [0-9]+ (?:-t \S+ )?((?:[a-z][a-z0-9./-]* ?)+)(?:/\S*)?$`)
 
 func TestArchives(t *testing.T) {
 	for _, goos := range systems {
@@ -216,7 +216,7 @@ func TestArchives(t *testing.T) {
 }
 
 // installed checks what a package puts into a system.
-func installed(t *testing.T, files contents, goarch, zsh string) {
+func installed(t *testing.T, files contents, goarch, zsh, settings string) {
 	t.Helper()
 	for _, p := range programs {
 		checkProgram(t, p, files["usr/bin/"+p].text, "linux", goarch)
@@ -225,7 +225,7 @@ func installed(t *testing.T, files contents, goarch, zsh string) {
 	extras(t, files, "usr/share/bash-completion/completions", zsh, "usr/share/fish/vendor_completions.d")
 	documents(t, files, "usr/share/doc/stile")
 	for name, mode := range map[string]fs.FileMode{
-		"usr/bin/stiled": 0o755, "etc/stile/stiled.yaml": 0o644, "etc/stile/secrets": 0o750 | fs.ModeDir, "etc/stile": 0o755 | fs.ModeDir,
+		"usr/bin/stiled": 0o755, settings: 0o644, "etc/stile/secrets": 0o750 | fs.ModeDir, "etc/stile": 0o755 | fs.ModeDir,
 		"usr/lib/sysusers.d/stile.conf":         0o644,
 		"usr/lib/systemd/system/stiled.service": 0o644, "usr/share/doc/stile/deploy/prometheus/alerts.yaml": 0o644,
 		"usr/share/doc/stile/deploy/grafana/stile.json": 0o644,
@@ -235,7 +235,7 @@ func installed(t *testing.T, files contents, goarch, zsh string) {
 		}
 	}
 	for file, source := range map[string]string{
-		"usr/lib/systemd/system/stiled.service": "../systemd/stiled.service", "etc/stile/stiled.yaml": "../systemd/stiled.yaml",
+		"usr/lib/systemd/system/stiled.service": "../systemd/stiled.service", settings: "../systemd/stiled.yaml",
 		"usr/lib/sysusers.d/stile.conf": "../systemd/sysusers.conf",
 	} {
 		want, err := os.ReadFile(source)
@@ -252,13 +252,13 @@ func TestDeb(t *testing.T) {
 	for _, goarch := range architectures {
 		t.Run(goarch, func(t *testing.T) {
 			files, control := deb(t, one(t, "stile_*_"+debArch[goarch]+".deb"))
-			installed(t, files, goarch, "usr/share/zsh/vendor-completions")
+			installed(t, files, goarch, "usr/share/zsh/vendor-completions", "usr/share/stile/stiled.yaml")
 			thirdPartyLicenses(t, files, "usr/share/doc/stile")
 			if len(files["usr/share/doc/stile/copyright"].text) == 0 {
 				t.Error("there is no licence")
 			}
-			if want := "/etc/stile/stiled.yaml"; strings.TrimSpace(string(control["conffiles"].text)) != want {
-				t.Errorf("the settings are %q, want %s", control["conffiles"].text, want)
+			if asked := bytes.TrimSpace(control["conffiles"].text); len(asked) > 0 {
+				t.Errorf("an upgrade can stop at a question about %s", asked)
 			}
 			if about := string(control["control"].text); !strings.Contains(about, "\nArchitecture: "+debArch[goarch]+"\n") || !strings.HasPrefix(about, "Package: stile\n") {
 				t.Errorf("control is\n%s", about)
@@ -276,7 +276,7 @@ func TestRPM(t *testing.T) {
 	for _, goarch := range architectures {
 		t.Run(goarch, func(t *testing.T) {
 			files, p := rpm(t, one(t, "stile-[0-9]*."+rpmArch[goarch]+".rpm"))
-			installed(t, files, goarch, "usr/share/zsh/site-functions")
+			installed(t, files, goarch, "usr/share/zsh/site-functions", "etc/stile/stiled.yaml")
 			thirdPartyLicenses(t, files, "usr/share/licenses/stile")
 			for tag, want := range map[int]string{
 				rpmutils.SUMMARY: "Lock server with fair queues, leases and fencing tokens",
@@ -549,6 +549,7 @@ func TestInstallDeb(t *testing.T) {
 		t.Errorf("--version says %q", said)
 	}
 	settings := filepath.Join(root, "etc/stile/stiled.yaml")
+	output(t, root, "cmp", settings, filepath.Join(root, "usr/share/stile/stiled.yaml"))
 	if err := os.WriteFile(settings, []byte("# mine\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -556,7 +557,7 @@ func TestInstallDeb(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("secret\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	dpkg("--force-confold", "--install", name)
+	dpkg("--install", name)
 	dpkg("--remove", "stile")
 	if text, err := os.ReadFile(settings); err != nil || string(text) != "# mine\n" {
 		t.Errorf("after a removal the settings are %q, %v", text, err)

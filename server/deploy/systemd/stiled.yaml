@@ -6,7 +6,7 @@
 #
 #   sudo -u stile stiled --config /etc/stile/stiled.yaml --check
 #   systemctl restart stiled &&
-#     curl -fsS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:5626/readyz
+#     timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'
 #
 # The node reloads changed files in /etc/stile/secrets within 10 s, or at once on
 # `systemctl reload stiled`. No client is disconnected; `journalctl -u stiled` says what
@@ -107,8 +107,9 @@ state-dir: /var/lib/stile
 
 # TLS, for clients, nodes and the admin port beyond this machine: the certificate of this
 # node, followed by its intermediates; its key; the authority of clients' and nodes'
-# certificates. The group stile can't read certbot's files, so copy them in its deploy
-# hook:
+# certificates. In a cluster, stop all nodes before you turn TLS on or off, which frees all
+# locks except in quorum mode. The group stile can't read certbot's files, so copy them in
+# its deploy hook:
 #
 #   cd "$RENEWED_LINEAGE" && install -m 640 -g stile fullchain.pem /etc/stile/secrets/node.pem &&
 #     install -m 640 -g stile privkey.pem /etc/stile/secrets/node.key

@@ -15,6 +15,8 @@ func TestVersionsOfRegistries(t *testing.T) {
 		"v1.10.0-beta.2":              {"1.10.0-beta.2", "1.10.0b2"},
 		"1.10.0-rc.11":                {"1.10.0-rc.11", "1.10.0rc11"},
 		"0.0.1-snapshot.012345678901": {"0.0.1-snapshot.g012345678901", "0.0.1.dev0+g012345678901"},
+
+		"0.0.1-source.1798715042.g012345678901": {"0.0.1-snapshot.g012345678901", "0.0.1.dev0+g012345678901"},
 	} {
 		if got, err := parseVersion(text); got != want || err != nil {
 			t.Errorf("%s is %v (%v), want %v", text, got, err, want)
