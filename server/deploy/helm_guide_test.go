@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,6 +54,7 @@ func renderInstall(t *testing.T, args []string) (r rendered) {
 func TestKubernetesGuideUpgrades(t *testing.T) {
 	guide := readKubernetesGuide(t)
 	args := guide.install(t)
+	volumes := renderInstall(t, args).set.Spec.VolumeClaimTemplates
 	var got []string
 	for _, match := range guide.find(t, `(?m)^helm upgrade (.+)$`) {
 		upgrade := strings.Fields(match[1])
@@ -60,11 +62,20 @@ func TestKubernetesGuideUpgrades(t *testing.T) {
 		if reuse < 4 || !slices.Equal(upgrade[:4], args[:4]) {
 			t.Fatalf("%s does not keep the release, chart, namespace and values of the install", match[0])
 		}
+		file := slices.Index(upgrade, "--values")
+		if file >= 0 {
+			dir := t.TempDir()
+			writeFiles(t, dir, map[string]string{upgrade[file+1]: guide.find(t, "(?s)`"+upgrade[file+1]+"`:\n\n```yaml\n(.*?)```")[0][1]})
+			upgrade[file+1] = filepath.Join(dir, upgrade[file+1])
+		}
 		args = slices.Concat(args, upgrade[4:reuse], upgrade[reuse+1:])
 		set := renderInstall(t, args).set.Spec
+		if !reflect.DeepEqual(set.VolumeClaimTemplates, volumes) && !strings.Contains(match[0], "storage.size") {
+			t.Errorf("Kubernetes refuses %s, because it changes the volumes", match[0])
+		}
 		got = append(got, fmt.Sprintf("%d of %s", *set.Replicas, path.Base(set.Template.Spec.Containers[0].Image)))
 	}
-	want := []string{"3 of stile:2", "5 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
+	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the pods after each upgrade are %q, want %q", got, want)
 	}

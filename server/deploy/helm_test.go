@@ -117,6 +117,41 @@ func TestChartRefusesValues(t *testing.T) {
 	}
 }
 
+// Helm deletes a Secret that an upgrade leaves out. This copy of the chart takes the cluster's Secret from its values.
+func TestChartKeepsItsSecretAsTheExistingOne(t *testing.T) {
+	stored := renderChart(t, "")[0].secret
+	stored.Annotations = map[string]string{"meta.helm.sh/release-name": "stile"} // Helm adds it
+	const lookup = `lookup "v1" "Secret" .Release.Namespace (include "stile.secret" .)`
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{
+		"Chart.yaml":            read(t, chartDir+"/Chart.yaml"),
+		"values.yaml":           read(t, chartDir+"/values.yaml") + read(t, yamlFile(t, object{"stored": stored})),
+		"templates/_names.tpl":  read(t, chartDir+"/templates/_names.tpl"),
+		"templates/secret.yaml": strings.Replace(read(t, chartDir+"/templates/secret.yaml"), lookup, ".Values.stored", 1),
+	})
+	for values, want := range map[string]string{
+		"existingSecret=":      "generated",
+		"existingSecret=stile": "kept",
+		"existingSecret=copy":  "left out",
+		`existingSecret=stile,stored.metadata.annotations.meta\.helm\.sh/release-name=other`: "left out",
+		`existingSecret=stile,stored.metadata.labels.helm\.sh/chart=stile-parent-1.0.0`:      "left out",
+	} {
+		text := output(t, "helm", "template", "stile", dir, "--kube-version=1.30.0", "--set="+values)
+		got := "left out"
+		if strings.Contains(text, "kind: Secret") {
+			var r rendered
+			r.add(t, text)
+			got = map[string]string{"": "generated", "keep": "kept"}[r.secret.Annotations["helm.sh/resource-policy"]]
+			if !reflect.DeepEqual(r.secret.Data, stored.Data) {
+				t.Errorf("%s changes the secrets", values)
+			}
+		}
+		if got != want {
+			t.Errorf("with %s the Secret is %s, want %s", values, got, want)
+		}
+	}
+}
+
 // `helm template` looks nothing up, so this chart takes the cluster's StatefulSet from its values.
 func TestChartRefusesChanges(t *testing.T) {
 	sets := renderChart(t, "replicas: 5", "leaving: 2", "replicas: 5, mode: sync")

@@ -168,11 +168,16 @@ func TestUpgradeOfChart(t *testing.T) {
 		ways = append(ways, "service=stile")
 	}
 	c := n.startClients(clientSecret, ways...)
+	secrets := n.get("secret/stile", ".data")
 	c.during("the upgrade from "+*release, func() {
-		n.upgrade(n.imageValues(*image), "service.enabled=true")
+		n.upgrade(n.imageValues(*image), "service.enabled=true", "existingSecret=stile")
 		n.wantCluster(3)
 	})
 	n.kubectl("exec", "stile-1", "--", "stile", "acquire", "through-the-service", "--addrs=stile")
+	n.run("", "helm", "uninstall", "stile", "--wait")
+	if n.get("secret/stile", ".data") != secrets {
+		t.Error("the generated Secret, which existingSecret names, has not been kept")
+	}
 }
 
 // The guide's steps to rotate a secret, to undo a resize and to enlarge the volumes restart no pod.

@@ -104,7 +104,7 @@ The arguments are the values, and the StatefulSet in the cluster, which may be e
       {{- fail (printf "replicas can't go from %d to %d at once, because the nodes that stay must be a majority before and after: take smaller steps" $old $new) -}}
     {{- end -}}
     {{- if lt $pods $old -}}
-      {{- fail (printf "going from %d nodes to %d takes two upgrades, so that the cluster keeps its majority: first `--set replicas=%d,leaving=%d --wait`, then `--set replicas=%d,leaving=0`" $old $new $new (sub $old $new) $new) -}}
+      {{- fail (printf "going from %d nodes to %d takes two upgrades with --reset-then-reuse-values, so that the cluster keeps its majority: first `--set replicas=%d,leaving=%d --wait`, then `--set replicas=%d,leaving=0`" $old $new $new (sub $old $new) $new) -}}
     {{- end -}}
     {{- $seen := eq (int $set.metadata.generation) (dig "status" "observedGeneration" 0 $set | int) -}}
     {{- $updated := eq $oldPods (dig "status" "updatedReplicas" 0 $set | int) -}}
