@@ -6,6 +6,10 @@
 #
 #   kubectl apply -k .
 #
+# If the nodes of ../kubernetes-quorum are running, stop them first. The locks stay held:
+#
+#   kubectl delete statefulset stile --cascade=foreground
+#
 # What ../kubernetes-quorum says about the volumes and about repairs applies here too.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

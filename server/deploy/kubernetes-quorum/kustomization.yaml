@@ -16,8 +16,9 @@
 # ../kubernetes-quorum-tls adds TLS.
 #
 # Kubernetes can't change the volumes of a StatefulSet, and a change of the mode needs a stop
-# of all nodes. Coming from another mode, run `kubectl delete statefulset stile` first, which
-# frees all locks, and enlarge the claims.
+# of all nodes. Coming from another mode, first run
+# `kubectl delete statefulset stile --cascade=foreground`, which frees all locks, and enlarge
+# the claims.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../kubernetes]

@@ -24,7 +24,8 @@
 # Clients need ca.crt, and the secret as before; they need no certificate. Never issue
 # anybody else a certificate for these hosts. Nodes reload new certificates by
 # themselves. All nodes speak TLS or none does: to turn it on in a running cluster, run
-# `kubectl delete statefulset stile` first, which frees all locks. Epochs stay.
+# `kubectl delete statefulset stile --cascade=foreground` first, which frees all locks
+# except in quorum mode. Epochs stay.
 #
 # ../kubernetes-quorum-tls adds quorum mode.
 apiVersion: kustomize.config.k8s.io/v1beta1
