@@ -19,7 +19,7 @@ import {
 } from "./errors.js";
 import { type Emit, guarded, type StileEvent } from "./events.js";
 import { retryAfterReleases } from "./fast.js";
-import { messageOf, onAbort } from "./foreign.js";
+import { explain, messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
 import { factsOf, parseHolding } from "./holding.js";
 import { checkWork, isGenerator } from "./lazy.js";
@@ -68,6 +68,7 @@ const LEAD_PAUSE_UNSERVED = 3000; // as often as the client tries to connect
 const RESIGN_WITHIN = 5000; // how long close() waits for the work of a leader to end
 const WATCH_WAIT = 30_000; // ends a request that its caller has given up
 const MAX_KEYS = 1000;
+const HOOK_FAILED = "onEvent failed";
 const QUIET: Wait = { waitsSince: Number.POSITIVE_INFINITY, done: false };
 
 /**
@@ -193,7 +194,9 @@ export class Client implements AsyncDisposable {
 		if (onEvent !== undefined && typeof onEvent !== "function") {
 			throw new TypeError(`onEvent is ${inspect(onEvent)}: it must be a function`);
 		}
-		const emit = onEvent && guarded(onEvent, (message, error) => this.#driver.warn("onEvent failed", message, error));
+		// A program with its own log may rely on the exact text of this warning.
+		const describe = options.log ? messageOf : explain;
+		const emit = onEvent && guarded(onEvent, (error) => this.#driver.warn(HOOK_FAILED, `${HOOK_FAILED}: ${describe(error)}`));
 		this.#emit = emit;
 		this.#maxHoldMs = toMaxHold(options.maxHoldMs);
 		const freeAfterExitMs = toExitDelay(options);
@@ -579,8 +582,8 @@ export class Client implements AsyncDisposable {
 	 * `work` must end when `lock.signal` is aborted. That happens in both cases above, and when renewals fail and only a third
 	 * of the lease is left (10 seconds at most), so that `work` can stop before another leader starts.
 	 *
-	 * When `work` ends, the client releases the lock, logs any error, and queues again after a pause. The pause doubles from 0.1
-	 * to 30 seconds while terms are shorter than 30 seconds.
+	 * When `work` ends, the client releases the lock, logs any error with its stack trace, and queues again after a pause. The
+	 * pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 	 *
 	 * With a value, it waits for a cluster that has no values yet.
 	 *
@@ -621,7 +624,7 @@ export class Client implements AsyncDisposable {
 				if (!isOfStopping && !isRepeated) {
 					const what = began === undefined ? "cannot lead" : "the term has ended";
 					const isOfWork = began !== undefined && !(error instanceof LeaseLostError);
-					this.#driver.warn(`lead: ${what}`, `lead "${key}": ${what}: ${messageOf(error)}`, isOfWork ? error : undefined);
+					this.#driver.warn(`lead: ${what}`, `lead "${key}": ${what}: ${isOfWork ? explain(error) : messageOf(error)}`);
 				}
 			}
 			const pause = pauses.after(began === undefined ? undefined : monotonic() - began);

@@ -9,7 +9,6 @@ import { Writable } from "node:stream";
 import { debuglog } from "node:util";
 import { clearTimeout, monotonic, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
-import { traceOf } from "./foreign.js";
 import type { Log } from "./log.js";
 
 const MAX_LINES = 1000;
@@ -21,7 +20,7 @@ interface Handle {
 }
 
 const debug = debuglog("stile-lock");
-const queue: { level: Level; message: string; trace: string | undefined }[] = [];
+const queue: { level: Level; message: string }[] = [];
 const waiters = new Set<() => void>();
 let dropped = 0;
 /** The number of lines that Node prints in the next tick. */
@@ -29,15 +28,14 @@ let printing = 0;
 /** Set while stderr has not taken the last line. */
 let blockedSince: number | undefined;
 
-export const defaultLog: Log = (level, message, error) => {
+export const defaultLog: Log = (level, message) => {
 	if (level !== "warn" && !debug.enabled) {
 		return;
 	}
-	const trace = typeof error === "object" ? traceOf(error) : undefined;
 	if (blockedSince === undefined && queue.length === 0) {
-		print(level, message, trace);
+		print(level, message);
 	} else if (queue.length < MAX_LINES) {
-		queue.push({ level, message, trace });
+		queue.push({ level, message });
 	} else {
 		dropped++;
 	}
@@ -61,7 +59,7 @@ export function defaultLogWritten(): Promise<void> | undefined {
 	});
 }
 
-function print(level: Level, message: string, trace?: string): void {
+function print(level: Level, message: string): void {
 	let handle: Handle | undefined;
 	printing++;
 	// Node prints a warning in a tick of its own, which runs between these two.
@@ -71,7 +69,7 @@ function print(level: Level, message: string, trace?: string): void {
 	});
 	try {
 		if (level === "warn") {
-			process.emitWarning(message, { type: "StileWarning", detail: trace });
+			process.emitWarning(message, "StileWarning");
 		} else {
 			nextTick(() => debug("%s", message));
 		}
@@ -102,7 +100,7 @@ function printNext(): void {
 	blockedSince = undefined;
 	const line = queue.shift();
 	if (line) {
-		print(line.level, line.message, line.trace);
+		print(line.level, line.message);
 	} else if (dropped > 0) {
 		const message = `${dropped} log lines were dropped`;
 		dropped = 0;

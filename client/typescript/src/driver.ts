@@ -147,9 +147,9 @@ export class Driver {
 		this.stopping = Promise.all([...this.links.values()].map(end));
 	}
 
-	/** Warns about a single lock or call. `text` is the same for all of them. `error` is what the user's code has thrown. */
-	warn(text: string, message: string, error?: unknown): void {
-		this.machine.log("warn", message, text, error);
+	/** Warns about a single lock or call. `text` is the same for all of them. */
+	warn(text: string, message: string): void {
+		this.machine.log("warn", message, text);
 		this.runReports();
 	}
 
@@ -221,8 +221,8 @@ export class Driver {
 			for (const emit of reports.splice(0)) {
 				emit();
 			}
-			for (const { level, message, text, error } of machine.logs.splice(0)) {
-				this.log.write(level, message, text, error);
+			for (const { level, message, text } of machine.logs.splice(0)) {
+				this.log.write(level, message, text);
 			}
 			this.isTelling = false;
 		}

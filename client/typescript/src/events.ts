@@ -1,7 +1,6 @@
 /** The hook for metrics and traces. */
 import { AsyncResource } from "node:async_hooks";
 import { monotonic } from "./clock.js";
-import { messageOf } from "./foreign.js";
 
 /** What `onEvent` receives. */
 export type StileEvent =
@@ -16,9 +15,8 @@ export type StileEvent =
 
 export type Emit = (event: StileEvent) => void;
 
-/** Returns a function that calls the user's hook, and logs its errors. */
-export function guarded(hook: (event: StileEvent) => unknown, warn: (message: string, error: unknown) => void): Emit {
-	const failed = (error: unknown) => warn(`onEvent failed: ${messageOf(error)}`, error);
+/** Returns a function that calls the user's hook, and passes its errors to `failed`. */
+export function guarded(hook: (event: StileEvent) => unknown, failed: (error: unknown) => void): Emit {
 	return (event) => {
 		try {
 			const result = hook(event);

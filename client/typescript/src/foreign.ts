@@ -15,11 +15,21 @@ export function messageOf(error: unknown): string {
 	}
 }
 
+/** Returns the message of an error that the user's code has thrown, and in further lines where and why it was thrown. */
+export function explain(error: unknown): string {
+	const message = messageOf(error);
+	try {
+		return typeof error === "object" ? `${message}\n${traceOf(error, new Set())}` : message;
+	} catch {
+		return message; // a getter of the error has thrown
+	}
+}
+
 /**
  * Returns the stack trace of an error, and those of its cause and of the errors that it aggregates. Other properties are left out,
  * because they may contain a request with its credentials.
  */
-export function traceOf(error: unknown, seen = new Set<unknown>()): string {
+function traceOf(error: unknown, seen: Set<unknown>): string {
 	seen.add(error);
 	if (!isError(error)) {
 		return inspect(error, { depth: 0 });

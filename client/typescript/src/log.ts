@@ -3,14 +3,12 @@ import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
 import { SimilarWarnings } from "./similar.js";
 
-/** A warning about an error of the user's own code comes with that error. */
-export type Log = (level: Level, message: string, error?: unknown) => void;
+export type Log = (level: Level, message: string) => void;
 
 /** A logger that throws or rejects must not cost a lock, or end the process. */
-export function logSafely(log: Log, level: Level, message: string, error?: unknown): void {
+export function logSafely(log: Log, level: Level, message: string): void {
 	try {
-		// A logger such as console.log would print an argument that is undefined.
-		const result: unknown = error === undefined ? log(level, message) : log(level, message, error);
+		const result: unknown = log(level, message);
 		if (result) {
 			Promise.resolve(result).catch(() => {});
 		}
@@ -37,9 +35,9 @@ export class ClientLog {
 	constructor(private readonly logger: Log) {}
 
 	/** A warning about a single lock or call has a `text`, which is the same for all of them. */
-	write(level: Level, message: string, text?: string, error?: unknown): void {
+	write(level: Level, message: string, text?: string): void {
 		if (text === undefined || this.similar.admit(text, monotonic())) {
-			logSafely(this.logger, level, message, error);
+			logSafely(this.logger, level, message);
 		} else if (!this.timer) {
 			this.schedule();
 		}

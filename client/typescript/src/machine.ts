@@ -49,7 +49,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly writes: Conn[] = []; // connections with bytes in `out`
 	readonly resets: Conn[] = [];
 	readonly callbacks: (() => void)[] = []; // a call has ended, or a lock is lost
-	readonly logs: { level: Level; message: string; text: string | undefined; error: unknown }[] = [];
+	readonly logs: { level: Level; message: string; text: string | undefined }[] = [];
 
 	/** The ends of leases, and their renewals. They come before everything else that is due. */
 	readonly leases = new Timers();
@@ -102,8 +102,8 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	}
 
 	/** A warning about a single lock or call has a `text`, which is the same for all of them (SPEC.md 13.34). */
-	log(level: Level, message: string, text?: string, error?: unknown): void {
-		this.logs.push({ level, message, text, error });
+	log(level: Level, message: string, text?: string): void {
+		this.logs.push({ level, message, text });
 	}
 
 	next(): number {

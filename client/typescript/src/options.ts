@@ -50,10 +50,7 @@ export interface ConnectOptions {
 	 * lock come in the async context of the call that acquired it.
 	 */
 	onEvent?: ((event: StileEvent) => void) | undefined;
-	/**
-	 * Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. If `onEvent`
-	 * or the work of `lead` has thrown, the third argument is that error.
-	 */
+	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
 	log?: Log | undefined;
 }
 

@@ -169,7 +169,7 @@ test("the log gets the error of a leader's work, also while it stops, but not th
 		};
 		await assert.rejects(locks.lead("leader", work, { signal: stop.signal }), /enough/);
 	}
-	assert.deepEqual(logged, [["warn", 'lead "leader": the term has ended: disk full', error]]);
+	assert.deepEqual(logged, [["warn", `lead "leader": the term has ended: disk full\n${error.stack}`]]);
 });
 
 test("the reason for an address says that the function for the secret has thrown", async () => {
