@@ -139,15 +139,12 @@ nfpms:
         file_info: *installed
       - src: bin/extras/doc/*.md
         dst: /usr/share/doc/stile/
-        packager: deb
         file_info: *installed
       - src: bin/extras/doc/deploy/grafana/*
         dst: /usr/share/doc/stile/deploy/grafana/
-        packager: deb
         file_info: *installed
       - src: bin/extras/doc/deploy/prometheus/*
         dst: /usr/share/doc/stile/deploy/prometheus/
-        packager: deb
         file_info: *installed
       - src: LICENSE
         dst: /usr/share/licenses/stile/LICENSE
@@ -159,48 +156,6 @@ nfpms:
         type: license
         packager: rpm
         file_info: *installed
-      # Files marked as documents need their full names.
-      - {src: bin/extras/doc/README.md, dst: /usr/share/doc/stile/README.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/CHANGELOG.md, dst: /usr/share/doc/stile/CHANGELOG.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/accounts.md, dst: /usr/share/doc/stile/accounts.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/admin-api.md, dst: /usr/share/doc/stile/admin-api.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/choosing.md, dst: /usr/share/doc/stile/choosing.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/cli-reference.md, dst: /usr/share/doc/stile/cli-reference.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/client-reference.md, dst: /usr/share/doc/stile/client-reference.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/clients.md, dst: /usr/share/doc/stile/clients.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/cluster.md, dst: /usr/share/doc/stile/cluster.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/command-line.md, dst: /usr/share/doc/stile/command-line.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/concepts.md, dst: /usr/share/doc/stile/concepts.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/configuration.md, dst: /usr/share/doc/stile/configuration.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/conformance.md, dst: /usr/share/doc/stile/conformance.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/cron-jobs.md, dst: /usr/share/doc/stile/cron-jobs.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/fencing.md, dst: /usr/share/doc/stile/fencing.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/glossary.md, dst: /usr/share/doc/stile/glossary.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/go-client.md, dst: /usr/share/doc/stile/go-client.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/guarantees.md, dst: /usr/share/doc/stile/guarantees.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/http.md, dst: /usr/share/doc/stile/http.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/install.md, dst: /usr/share/doc/stile/install.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/kubernetes.md, dst: /usr/share/doc/stile/kubernetes.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/leader-election.md, dst: /usr/share/doc/stile/leader-election.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/monitoring.md, dst: /usr/share/doc/stile/monitoring.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/oauth-refresh.md, dst: /usr/share/doc/stile/oauth-refresh.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/older-releases.md, dst: /usr/share/doc/stile/older-releases.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/one-address.md, dst: /usr/share/doc/stile/one-address.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/patterns.md, dst: /usr/share/doc/stile/patterns.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/performance.md, dst: /usr/share/doc/stile/performance.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/production.md, dst: /usr/share/doc/stile/production.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/proxies.md, dst: /usr/share/doc/stile/proxies.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/recovery.md, dst: /usr/share/doc/stile/recovery.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/security.md, dst: /usr/share/doc/stile/security.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/semaphores.md, dst: /usr/share/doc/stile/semaphores.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/stuck-locks.md, dst: /usr/share/doc/stile/stuck-locks.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/testing.md, dst: /usr/share/doc/stile/testing.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/troubleshooting.md, dst: /usr/share/doc/stile/troubleshooting.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/tutorial.md, dst: /usr/share/doc/stile/tutorial.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/upgrades.md, dst: /usr/share/doc/stile/upgrades.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/SPEC.md, dst: /usr/share/doc/stile/SPEC.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/deploy/grafana/stile.json, dst: /usr/share/doc/stile/deploy/grafana/stile.json, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/deploy/prometheus/alerts.yaml, dst: /usr/share/doc/stile/deploy/prometheus/alerts.yaml, type: doc, packager: rpm, file_info: *installed}
       - src: bin/extras/man-gz/*
         dst: /usr/share/man/man1/
         file_info: *installed

@@ -294,10 +294,9 @@ func TestRPM(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, f := range all {
-				for flag, dir := range map[int]string{rpmutils.RPMFILE_DOC: "/usr/share/doc/", rpmutils.RPMFILE_LICENSE: "/usr/share/licenses/"} {
-					if is, want := f.Flags()&flag != 0, strings.HasPrefix(f.Name(), dir); is != want {
-						t.Errorf("%s is of what is in %s: %v, want %v", f.Name(), dir, is, want)
-					}
+				isLicense := f.Flags()&rpmutils.RPMFILE_LICENSE != 0
+				if want := strings.HasPrefix(f.Name(), "/usr/share/licenses/"); isLicense != want {
+					t.Errorf("%s is marked as a licence: %v, want %v", f.Name(), isLicense, want)
 				}
 				config := f.Flags()&rpmutils.RPMFILE_CONFIG != 0 && f.Flags()&rpmutils.RPMFILE_NOREPLACE != 0
 				if want := f.Name() == "/etc/stile/stiled.yaml"; config != want {

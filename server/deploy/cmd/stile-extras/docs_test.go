@@ -1,12 +1,10 @@
 package main
 
 import (
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -55,29 +53,6 @@ func TestDocuments(t *testing.T) {
 	readme := texts["README.md"]
 	if !strings.HasPrefix(readme, "# Stile 1.2.3\n") || strings.Contains(readme, "{VERSION}") || regexp.MustCompile(`(?m)^    (make|bin/)`).MatchString(readme) {
 		t.Errorf("the README is that of the repository, or names no version: %.100q", readme)
-	}
-}
-
-// An rpm takes its documents by name, so a new page needs a line in the release's settings.
-func TestRPMHasAllDocuments(t *testing.T) {
-	shipped, err := shippedFiles(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	settings, err := os.ReadFile(filepath.Join(root, ".goreleaser.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var listed []string
-	for _, m := range regexp.MustCompile(`src: bin/extras/doc/(\S+), dst: /usr/share/doc/stile/(\S+), type: doc`).FindAllStringSubmatch(string(settings), -1) {
-		if m[1] != m[2] {
-			t.Errorf("%s is installed as %s", m[1], m[2])
-		}
-		listed = append(listed, m[1])
-	}
-	slices.Sort(listed)
-	if want := slices.Sorted(maps.Values(shipped)); !slices.Equal(listed, want) {
-		t.Errorf(".goreleaser.yaml gives the rpm\n%q, want\n%q", listed, want)
 	}
 }
 
