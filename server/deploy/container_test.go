@@ -210,18 +210,18 @@ func TestCompose(t *testing.T) {
 			t.Errorf("%s has the startup timeout %v, and the chart has another", name, c.StartupTimeout)
 		}
 	}
-	head := read(t, "docker/compose.yaml")
-	made := regexp.MustCompile(`(?m)^#   for s in (.*); do .*> secrets/\$s; done$`).FindStringSubmatch(head)
+	guide := read(t, "../../docs/install.md")
+	made := regexp.MustCompile(`(?m)^for s in (.*); do .*> secrets/\$s; done$`).FindStringSubmatch(guide)
 	if made == nil || len(strings.Fields(made[1])) != len(project.Secrets) {
-		t.Fatalf("the head makes the secrets %q", made)
+		t.Fatalf("the guide makes the secrets %q", made)
 	}
 	for _, s := range strings.Fields(made[1]) {
 		if got := project.Secrets[s].File; got != filepath.Join(project.WorkingDir, "secrets", s) {
-			t.Errorf("the head makes the secret %s; it is read from %q", s, got)
+			t.Errorf("the guide makes the secret %s; it is read from %q", s, got)
 		}
 	}
 	user, _, _ := strings.Cut(regexp.MustCompile(`(?m)^USER (\S+)$`).FindStringSubmatch(read(t, "docker/Dockerfile"))[1], ":")
-	if !strings.Contains(head, "chown "+user+" secrets/*") {
+	if !strings.Contains(guide, "chown "+user+" secrets/*") {
 		t.Errorf("the image's user %s can't read the secrets", user)
 	}
 	if len(volumes) != 3 || len(ports) != 3 {

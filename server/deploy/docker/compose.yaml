@@ -1,35 +1,9 @@
 # Stile is not published yet, and a registry's image with the name below is not ours.
 # Run `make image` in a clone, which builds the image stile.
 #
-# Three nodes in quorum mode on one machine. In the directory of this file, run:
-#
-#   echo STILE_IMAGE=stile >> .env                          # every later command reads it too
-#   mkdir -m 700 secrets
-#   for s in clients admin cluster; do head -c 24 /dev/urandom | base64 | tr -d '/+=' > secrets/$s; done
-#   chmod 400 secrets/* && sudo chown 65532 secrets/*       # the user of the image
-#   docker compose up -d
-#
-# Clients in the network stile_default use the addresses
-# stile1:5625,stile2:5625,stile3:5625 and the secret in secrets/clients, each from a copy
-# that its user can read: sudo install -m 400 -o "$USER" secrets/clients FILE. The admin
-# ports are 127.0.0.1:5626, 5636 and 5646, with the secret in secrets/admin.
-#
-# After a change of a setting, of TLS or of the image, run `docker compose up -d` again. It
-# replaces all three nodes at once, so clients wait for some seconds. The locks stay held.
-#
-# For another mode, add STILE_REPLICATION=async or sync to .env. In these modes, each such
-# change frees all locks. So does a change of the mode, for which you first stop all nodes
-# with `docker compose stop`. If they leave quorum mode, then run:
-#
-#   for n in 1 2 3; do docker compose run --rm stile$n --discard-log; done
-#
-# To change a secret, write into the same file (`sudo tee secrets/clients`): containers
-# don't see a file that replaces it. The nodes reload it within 10 s. No client is
-# disconnected.
-#
-# Nodes are healthy when they are ready: `docker compose up -d --wait` waits for all
-# three, `docker compose up -d --wait --no-deps stile3` for one after its upgrade.
-# `docker compose exec stile1 /stiled --check active` shows whether stile1 serves.
+# Three nodes in quorum mode on one machine. "Three nodes with Docker Compose" says how to make
+# the secrets, and how to start and change the nodes:
+# https://github.com/stile-lock/stile/blob/main/docs/install.md
 name: stile
 
 x-node: &node

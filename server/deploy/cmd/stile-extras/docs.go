@@ -60,8 +60,10 @@ func documents(root, version, ref string) (map[string]string, error) {
 		if texts[to], err = relink(shipped, root, from, string(text), ref); err != nil {
 			return nil, err
 		}
-		texts[to] = strings.ReplaceAll(texts[to], "{VERSION}", strings.TrimPrefix(version, "v"))
 	}
+	// In the manual, the README has the title of a guide. In a package, it names the release.
+	_, body, _ := strings.Cut(texts["README.md"], "\n")
+	texts["README.md"] = "# Stile " + strings.TrimPrefix(version, "v") + "\n" + body
 	return texts, nil
 }
 
