@@ -119,24 +119,28 @@ func TestChartRefusesValues(t *testing.T) {
 
 // Helm deletes a Secret that an upgrade leaves out. This copy of the chart takes the cluster's Secret from its values.
 func TestChartKeepsItsSecretAsTheExistingOne(t *testing.T) {
-	stored := renderChart(t, "")[0].secret
-	stored.Annotations = map[string]string{"meta.helm.sh/release-name": "stile"} // Helm adds it
+	const accounts = "accounts: {shop: {keys: [shop/]}}"
+	stored := renderChart(t, accounts)[0].secret
+	stored.Annotations = map[string]string{"meta.helm.sh/release-name": "stile", "meta.helm.sh/release-namespace": "locks"} // Helm adds them
 	const lookup = `lookup "v1" "Secret" .Release.Namespace (include "stile.secret" .)`
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{
 		"Chart.yaml":            read(t, chartDir+"/Chart.yaml"),
-		"values.yaml":           read(t, chartDir+"/values.yaml") + read(t, yamlFile(t, object{"stored": stored})),
+		"values.yaml":           strings.Replace(read(t, chartDir+"/values.yaml"), "accounts: {}", accounts, 1) + read(t, yamlFile(t, object{"stored": stored})),
 		"templates/_names.tpl":  read(t, chartDir+"/templates/_names.tpl"),
-		"templates/secret.yaml": strings.Replace(read(t, chartDir+"/templates/secret.yaml"), lookup, ".Values.stored", 1),
+		"templates/secret.yaml": strings.Replace(read(t, chartDir+"/templates/secret.yaml"), lookup, `required "forbidden" .Values.stored`, 1),
 	})
 	for values, want := range map[string]string{
 		"existingSecret=":      "generated",
 		"existingSecret=stile": "kept",
 		"existingSecret=copy":  "left out",
-		`existingSecret=stile,stored.metadata.annotations.meta\.helm\.sh/release-name=other`: "left out",
-		`existingSecret=stile,stored.metadata.labels.helm\.sh/chart=stile-parent-1.0.0`:      "left out",
+		`existingSecret=stile,stored.metadata.annotations.meta\.helm\.sh/release-name=other`:      "left out",
+		`existingSecret=stile,stored.metadata.annotations.meta\.helm\.sh/release-namespace=other`: "left out",
+		"existingSecret=stile,accounts=null":                                                      "kept",
+		"existingSecret=unreadable,stored=null":                                                   "left out",
+		`existingSecret=stile,stored.metadata.labels.helm\.sh/chart=stile-parent-1.0.0`:           "left out",
 	} {
-		text := output(t, "helm", "template", "stile", dir, "--kube-version=1.30.0", "--set="+values)
+		text := output(t, "helm", "template", "stile", dir, "--namespace=locks", "--kube-version=1.30.0", "--set="+values)
 		got := "left out"
 		if strings.Contains(text, "kind: Secret") {
 			var r rendered

@@ -1,14 +1,24 @@
-{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "stile.secret" .) }}
+{{- /* A Secret with another name is the user's, and Helm may have no right to read it. */}}
+{{- $stored := dict }}
+{{- if eq (include "stile.secret" .) (include "stile.name" .) }}
+  {{- $stored = lookup "v1" "Secret" .Release.Namespace (include "stile.secret" .) }}
+{{- end }}
 {{- /* Helm deletes an object that leaves the release, so a generated Secret stays in it when existingSecret names it. */}}
-{{- $labels := dig "metadata" "labels" dict $stored }}
+{{- $chart := dig "metadata" "labels" "helm.sh/chart" "" $stored }}
 {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $stored }}
-{{- $hasGeneratedName := eq .Values.existingSecret (include "stile.name" .) }}
-{{- $wasGenerated := and $hasGeneratedName (eq $release .Release.Name) (regexMatch "^stile-[0-9]" (get $labels "helm.sh/chart")) }}
+{{- $namespace := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" $stored }}
+{{- $wasGenerated := and (eq $release .Release.Name) (eq $namespace .Release.Namespace) (regexMatch "^stile-[0-9]" $chart) }}
 {{- if or (not .Values.existingSecret) $wasGenerated }}
 {{- $keys := list "clients" "admin" "read" "cluster" }}
 {{- range $account, $rights := .Values.accounts }}
   {{- if not $rights.certificate }}
     {{- $keys = append $keys (print "account-" $account) }}
+  {{- end }}
+{{- end }}
+{{- /* An existingSecret also keeps the key of an account that is removed. */}}
+{{- range $key, $_ := dig "data" dict $stored }}
+  {{- if and $.Values.existingSecret (hasPrefix "account-" $key) }}
+    {{- $keys = append $keys $key | uniq }}
   {{- end }}
 {{- end }}
 apiVersion: v1
