@@ -8,7 +8,7 @@ import (
 )
 
 // A lease may end late by the time in which no node was active, by a margin for each takeover or merge, and by the time
-// that its change was on the way to the node (guarantees.md).
+// that its change was on the way to the node (edge-cases.md).
 
 const (
 	// takeoverMargin is for a node that waits out the failure timeout beside a living active node.

@@ -88,7 +88,7 @@ func (s *Sim) losePackets(n *node, rate float64, lasts Time) {
 	wasActive := n.proc != nil && n.proc.active()
 	until := s.beginSickness(n, lasts)
 	if wasActive || n.id == 0 {
-		s.standstill.sick = nil // without a quorum, no node can tell that this one is at fault: see guarantees.md
+		s.standstill.sick = nil // without a quorum, no node can tell that this one is at fault: see edge-cases.md
 	}
 	n.lossRate, n.lossUntil = rate, until
 	for _, o := range s.nodes {

@@ -7,7 +7,7 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// While one node is healthy, clients stand still only for a bounded time (guarantees.md). Each new fault may begin
+// While one node is healthy, clients stand still only for a bounded time (edge-cases.md). Each new fault may begin
 // another outage, so the time counts from the latest one. A fault that repeats itself counts once.
 
 const (

@@ -138,7 +138,7 @@ func (c *checker) checkRepeatedStandstills(quiet Span) {
 	c.find(f, Overload)
 }
 
-// SlowStandbyInSync is why each answer in sync mode may be late by up to the sync timeout (docs/guarantees.md).
+// SlowStandbyInSync is why each answer in sync mode may be late by up to the sync timeout (docs/internals/edge-cases.md).
 const SlowStandbyInSync Cause = "a standby in sync had a slow link"
 
 func (c *checker) waitsForSlowStandby(s Span) bool {
