@@ -51,7 +51,11 @@ func (r refusal) advice() string {
 	case r.platform == kubernetes:
 		return fmt.Sprintf("%s; mount a volume there, and set fsGroup: %s in the pod's securityContext", r.cause(), r.group)
 	case r.platform == container:
-		return fmt.Sprintf("%s; with SOURCE for the host's path that you mount at %s, run on the host: %s", r.cause(), quote(r.at), r.command("SOURCE"))
+		return fmt.Sprintf("%s; with SOURCE for the host's path that you mount at %s, %s on the host: %s", r.cause(), quote(r.at), r.run(), r.command("SOURCE"))
+	case r.platform == shell && (r.obstacle == closedDir || r.obstacle == otherOwner):
+		// The command would take the files away from a service, for the sake of somebody who has only forgotten sudo.
+		return fmt.Sprintf("%s; if the files are those of a service, change nothing, and run stiled as its user, as with sudo -u stile; otherwise, %s: %s",
+			r.cause(), r.introduction(), r.command(quote(r.at)))
 	}
 	return fmt.Sprintf("%s; %s: %s", r.cause(), r.introduction(), r.command(quote(r.at)))
 }
@@ -117,14 +121,21 @@ func (r refusal) elsewhere() string {
 // introduction comes before a command that the operator runs on the node's own machine.
 func (r refusal) introduction() string {
 	isAtPath := r.obstacle == otherOwner || r.obstacle == ownMode
-	switch {
-	case isAtPath && r.use == stateDir:
-		// A recursive command would harm a directory that was named by mistake, and another directory would lack the locks.
-		return "if --state-dir is right, and only this node uses that directory, run"
-	case isAtPath && r.use == userFile:
-		return "run"
+	if isAtPath && r.use == stateDir { // another directory would lack the locks
+		return r.run()
 	}
-	return r.elsewhere() + ", or else run"
+	return r.elsewhere() + ", or else " + r.run()
+}
+
+// run is that word, with the condition under which the command harms no other program.
+func (r refusal) run() string {
+	switch {
+	case r.obstacle == closedDir, r.obstacle == otherOwner && r.use == userFile: // the group may be ssl-cert
+		return "if no other program needs its present group, run"
+	case r.obstacle != missing && r.use == stateDir: // the command is recursive
+		return "if --state-dir is right, and only this node uses that directory, run"
+	}
+	return "run"
 }
 
 func (r refusal) command(path string) string {

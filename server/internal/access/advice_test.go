@@ -27,6 +27,12 @@ func TestAdviceNamesTheCauseAndTheCommand(t *testing.T) {
 		{refusal{obstacle: closedDir, at: "/home/ann"}, "may not enter", "sudo chgrp 8 '/home/ann' && sudo chmod g+x '/home/ann'"},
 		{refusal{obstacle: otherOwner, use: userFile, at: "/key"}, "another user", "sudo chgrp 8 '/key' && sudo chmod g+r '/key'"},
 		{refusal{obstacle: otherOwner, use: logFile, at: "/audit"}, "another user", "sudo chown 7:8 '/audit'"},
+		{refusal{obstacle: closedDir, use: userFile, at: "/etc/stile/secrets"}, "may not enter", "change nothing, and run stiled as its user"},
+		{refusal{obstacle: otherOwner, at: "/var/lib/stile"}, "another user", "change nothing, and run stiled as its user"},
+		{refusal{platform: systemd, obstacle: closedDir, use: userFile, at: "/etc/ssl/private"}, "use a copy", "present group, run: sudo chgrp"},
+		{refusal{platform: systemd, obstacle: otherOwner, use: userFile, at: "/key"}, "use a copy", "present group, run: sudo chgrp"},
+		{refusal{platform: container, obstacle: otherOwner, use: userFile, at: "/key"}, "SOURCE", "present group, run on the host: sudo chgrp"},
+		{refusal{platform: container, obstacle: otherOwner, at: "/data"}, "only this node uses", "sudo chown -R"},
 		{refusal{at: "/data"}, "no owner or mode", "SELinux"},
 	} {
 		tt.path, tt.user, tt.group = tt.at, "7", "8"

@@ -31,6 +31,8 @@ func findPlatform() platform {
 		return systemd
 	case os.Getenv("KUBERNETES_SERVICE_HOST") != "":
 		return kubernetes
+	case os.Getpid() != 1 && exists("/bin/sh"): // also in a container, whose host may mount nothing; our image has no shell
+		return shell
 	case exists("/.dockerenv"), exists("/run/.containerenv"):
 		return container
 	}
