@@ -112,7 +112,11 @@ func TestInstallKeepsTheSettings(t *testing.T) {
 			files[settings] = tt.before
 		}
 		root := tree(t, files)
-		script(t, "postinstall.sh", root, "exit 1", strings.Fields(tt.args)...)
+		said := script(t, "postinstall.sh", root, "exit 1", strings.Fields(tt.args)...)
+		staysDeleted := tt.args == "configure 1.0.0" && tt.before == ""
+		if strings.Contains(said, "cp /"+packagedSettings) != staysDeleted {
+			t.Errorf("%+v: it says %q", tt, said)
+		}
 		got, _ := os.ReadFile(filepath.Join(root, settings)) // a missing file counts as empty
 		if string(got) != tt.want {
 			t.Errorf("%+v: the settings are %q", tt, got)

@@ -22,8 +22,12 @@ fi
 
 # At a first install, dpkg passes "configure" and no earlier version. The rpm contains this file itself.
 settings="$root/etc/stile/stiled.yaml"
-if [ "$1" = configure ] && [ -z "$2" ] && [ ! -e "$settings" ] && [ ! -L "$settings" ]; then
-	install -m 644 "$root/usr/share/stile/stiled.yaml" "$settings"
+if [ "$1" = configure ] && [ ! -e "$settings" ] && [ ! -L "$settings" ]; then
+	if [ -z "$2" ]; then
+		install -m 644 "$root/usr/share/stile/stiled.yaml" "$settings"
+	else
+		echo "stile: /etc/stile/stiled.yaml was deleted; for the default settings: cp /usr/share/stile/stiled.yaml /etc/stile/" >&2
+	fi
 fi
 
 if [ -n "$root" ]; then
