@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -91,6 +90,7 @@ func (a *app) releaseLine(key string, token uint64, node string) string {
 	flags := []string{"--token", strconv.FormatUint(token, 10)}
 	for _, f := range []struct{ name, value, implied string }{
 		{"--addrs", a.addrsOf(node), cmp.Or(os.Getenv("STILE_ADDRS"), defaultAddrs)},
+		{"--secret-file", a.SecretFile, os.Getenv("STILE_SECRET_FILE")},
 		{"--tls-ca", a.TLSCA, os.Getenv("STILE_TLS_CA")},
 		{"--tls-cert", a.TLSCert, os.Getenv("STILE_TLS_CERT")},
 		{"--tls-key", a.TLSKey, os.Getenv("STILE_TLS_KEY")},
@@ -99,7 +99,8 @@ func (a *app) releaseLine(key string, token uint64, node string) string {
 			flags = append(flags, f.name, shellWord(f.value))
 		}
 	}
-	if slices.Contains(a.line, "--tls") {
+	impliesTLS, _ := strconv.ParseBool(os.Getenv("STILE_TLS"))
+	if a.TLS && !impliesTLS {
 		flags = append(flags, "--tls")
 	}
 	if strings.HasPrefix(key, "-") {
