@@ -346,7 +346,7 @@ export class Driver {
 	targetsOf({ host }: Address, listed: boolean): Promise<Target[]> {
 		// Never send the secret in clear text to an address from a redirect.
 		const secret = listed || this.readTls ? this.secret : undefined;
-		const ips = net.isIP(host) ? [host] : this.preparations.share(`the lookup of ${host}`, () => lookUp(host));
+		const ips = net.isIP(host) ? [host] : this.preparations.shareLookup(host, () => lookUp(host));
 		const bytes = !secret
 			? ""
 			: typeof secret === "string"

@@ -5,8 +5,11 @@ const PREPARE_WITHIN = 30_000;
 const SLOW = 1000; // quicker tasks leave gaps between the dials in the background by themselves
 const LOOK_EVERY = 20;
 
-/** The tasks of all clients that have not ended, whether or not a dial still waits for them. */
-let running = 0;
+/**
+ * The lookups of all clients that have not ended, whether or not a dial still waits for them. The user's functions don't count,
+ * because one that never ends would leave no gap for the life of the process.
+ */
+let lookups = 0;
 
 /** What preparations need of the driver. */
 export interface PreparationHost {
@@ -42,6 +45,18 @@ export class Preparations {
 		return result;
 	}
 
+	/** Is `share` for a lookup, during which no slow task starts. */
+	shareLookup<T>(host: string, lookUp: () => Promise<T>): Promise<T> {
+		return this.share(`the lookup of ${host}`, async () => {
+			lookups++;
+			try {
+				return await lookUp();
+			} finally {
+				lookups--;
+			}
+		});
+	}
+
 	private async nextTurn(): Promise<void> {
 		this.lastTurn = this.lastTurn.then(() => this.untilGap());
 		await this.lastTurn;
@@ -56,7 +71,7 @@ export class Preparations {
 		let quietLooks = 0;
 		while (quietLooks < 2 && !host.isUrgent() && !host.isStopped()) {
 			await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY).unref());
-			const isQuiet = running === 0 && !host.isConnecting();
+			const isQuiet = lookups === 0 && !host.isConnecting();
 			quietLooks = isQuiet ? quietLooks + 1 : 0;
 		}
 	}
@@ -73,11 +88,9 @@ export class Preparations {
 	private async run<T>(name: string, task: () => Promise<T>): Promise<T> {
 		const began = monotonic();
 		this.slow.add(name);
-		running++;
 		try {
 			return await task();
 		} finally {
-			running--;
 			if (monotonic() < began + SLOW) {
 				this.slow.delete(name);
 			}

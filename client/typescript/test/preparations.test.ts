@@ -44,9 +44,11 @@ test("only a task that was slow waits: for its turn, for a gap, or until it is u
 		isConnecting: () => state.isConnecting,
 		isStopped: () => state.isStopped,
 	});
-	await Promise.all(["a", "b", "c", "d"].map((name) => preparations.share(name, () => sleep(SLOW))));
+	await Promise.all(["a", "b", "c", "d"].map((name) => preparations.shareLookup(name, () => sleep(SLOW))));
+	// A function of the user that never ends must not prevent the gaps.
+	preparations.share("reading the secret", () => new Promise(() => {})).catch(() => {});
 	const ends = new Map<string, () => void>();
-	const start = (name: string) => preparations.share(name, () => new Promise<void>((resolve) => ends.set(name, resolve)));
+	const start = (name: string) => preparations.shareLookup(name, () => new Promise<void>((resolve) => ends.set(name, resolve)));
 	// On a slow machine, the pause can only miss a fault.
 	const assertStarted = async (names: string) => {
 		await until(() => ends.size >= names.length);
