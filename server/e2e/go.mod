@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20261231025555-e9e59554845c // indirect
+require github.com/stile-lock/stile/client v0.0.0-20261231123253-95a236be46fc // indirect
