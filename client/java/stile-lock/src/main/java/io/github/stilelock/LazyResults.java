@@ -76,16 +76,32 @@ final class LazyResults {
 
   /** Returns the result of a block that has ended. It warns once for each block in the code. */
   <T extends @Nullable Object> T check(T result, Object block, String key) {
-    boolean isLazy = result != null && IS_LAZY.get(result.getClass());
-    if (isLazy && warnedOf.add(block.getClass().getName())) {
-      // The words must also be true of a publisher that is running already.
-      String message =
-          ("the block of \"%s\" returned a %s. Work that begins only when that result is"
-                  + " subscribed to or read runs without the lock: finish the work in the block,"
-                  + " or start it as a future in callLockedAsync")
-              .formatted(Wire.show(Wire.key(key)), result.getClass().getName());
-      log.warn(TEXT, message, null);
+    String warning = warningOf(result, block, key);
+    if (warning != null) {
+      log.warn(TEXT, warning, null);
     }
     return result;
+  }
+
+  /** Like {@link #check}, for a thread of the client, which must not block in the logger. */
+  void checkOnWorker(@Nullable Object result, Object block, String key) {
+    String warning = warningOf(result, block, key);
+    if (warning != null) {
+      log.warnLater(TEXT, warning, null);
+      log.awaitWritten();
+    }
+  }
+
+  private @Nullable String warningOf(@Nullable Object result, Object block, String key) {
+    if (result == null
+        || !IS_LAZY.get(result.getClass())
+        || !warnedOf.add(block.getClass().getName())) {
+      return null;
+    }
+    // The words must also be true of a publisher that is running already.
+    return ("the block of \"%s\" returned a %s. Work that begins only when that result is"
+            + " subscribed to or read runs without the lock: finish the work in the block,"
+            + " or start it as a future in callLockedAsync")
+        .formatted(Wire.show(Wire.key(key)), result.getClass().getName());
   }
 }

@@ -412,7 +412,10 @@ public final class Stile implements AutoCloseable {
       String key, LockOptions options, Function<StileLock, ? extends CompletionStage<T>> work) {
     requireNonNull(work, "work");
     return AsyncBlock.start(
-        driver, acquireAsync(key, options), work, result -> lazyResults.check(result, work, key));
+        driver,
+        acquireAsync(key, options),
+        work,
+        result -> lazyResults.checkOnWorker(result, work, key));
   }
 
   /** Calls {@link #runLocked(String, LockOptions, LockedRunnable)} with the default options. */

@@ -13,6 +13,8 @@ import java.util.Map;
 import java.util.ResourceBundle;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Flow;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.AfterEach;
@@ -89,6 +91,17 @@ class BlockedLogTest extends WithServer {
     try (Stile client = builder.connect()) {
       await().until(client::isConnected);
       assertThat(warned.get()).contains("stay in force");
+      unblock();
+    }
+  }
+
+  @Test
+  void futureOfABlockDoesNotWaitForTheWarningAboutItsResult() throws Exception {
+    Flow.Publisher<Void> lazy = subscriber -> {};
+    StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
+    try (Stile client = builder.connect()) {
+      var call = client.callLockedAsync("door", lock -> CompletableFuture.completedFuture(lazy));
+      assertThat(call.get(60, TimeUnit.SECONDS)).isSameAs(lazy);
       unblock();
     }
   }

@@ -2,6 +2,7 @@ package io.github.stilelock;
 
 import static java.util.concurrent.CompletableFuture.completedFuture;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.internal.Log;
 import io.github.stilelock.testing.TestServer;
@@ -98,6 +99,10 @@ class LazyResultsTest {
         assertThat(locks.callLockedAsync("d", lock -> completedFuture(work)).get()).isSameAs(work);
       }
     }
+    // A queued warning is waited for only for a second.
+    await()
+        .atMost(Duration.ofMinutes(1))
+        .until(() -> log.messages.stream().anyMatch(text -> text.contains("block of \"d\"")));
     assertThat(log.messages)
         .filteredOn(text -> text.contains("runs without the lock"))
         .map(text -> text.split("\"")[1])
