@@ -7,7 +7,7 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
-import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
 import org.springframework.beans.factory.support.AbstractBeanFactory;
 import org.springframework.beans.factory.support.MergedBeanDefinitionPostProcessor;
@@ -15,32 +15,51 @@ import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.context.Lifecycle;
 
 /**
- * Closes the {@link Stile} beans after Spring has destroyed the application's beans, any of which
- * may still use a lock or wait for locked work: SPEC.md 13.31.
+ * Keeps the {@link Stile} beans open until Spring has destroyed the beans with {@link WithLock},
+ * which may still use a lock or wait for locked work: SPEC.md 13.31.
  *
  * <p>To register those beans as dependents of the client would change their order, because Spring
- * destroys the dependents of a bean out of turn. So only the client's {@code close} is put off.
+ * destroys the dependents of a bean out of turn. So only the client's {@code close} is put off. It
+ * is put off no further, because it interrupts work that may need the remaining beans to stop.
  */
 final class ClientCloser
     implements MergedBeanDefinitionPostProcessor, DestructionAwareBeanPostProcessor {
-  private static final String NAME = ClientCloser.class.getName();
+  private static final String LAST = ClientCloser.class.getName();
+  private static final String AFTER_LOCKING_BEANS = LAST + ".afterLockingBeans";
 
-  private final ConfigurableListableBeanFactory beans;
+  private final AbstractBeanFactory beans;
   private final Set<String> clientNames = ConcurrentHashMap.newKeySet();
-  private final Queue<Stile> destroyed = new ConcurrentLinkedQueue<>();
+  private final Queue<Stile> waiting = new ConcurrentLinkedQueue<>();
+  private volatile boolean hasLockingBeans;
 
-  private ClientCloser(ConfigurableListableBeanFactory beans) {
+  private ClientCloser(AbstractBeanFactory beans) {
     this.beans = beans;
   }
 
-  /** Must be called before the application's beans exist: Spring destroys in reverse order. */
-  static void addTo(ConfigurableListableBeanFactory beans) {
-    if (beans instanceof AbstractBeanFactory factory
-        && factory.getBeanPostProcessors().stream().noneMatch(ClientCloser.class::isInstance)) {
-      var closer = new ClientCloser(beans);
-      beans.addBeanPostProcessor(closer);
-      factory.registerDisposableBean(NAME, () -> closer.destroyed.forEach(Stile::close));
-    }
+  /** Must be called before the application's beans exist. */
+  static ClientCloser addTo(AbstractBeanFactory beans) {
+    var closer = new ClientCloser(beans);
+    beans.addBeanPostProcessor(closer);
+    // A prototype that a destroy method creates comes too late for AFTER_LOCKING_BEANS.
+    beans.registerDisposableBean(LAST, closer::closeWaiting);
+    return closer;
+  }
+
+  /**
+   * Notes a bean with {@link WithLock} that Spring is creating. Spring destroys names in the
+   * reverse order of their first registration, so this one has its turn after all such beans.
+   */
+  void waitFor(String lockingBean) {
+    hasLockingBeans = true;
+    beans.registerDisposableBean(AFTER_LOCKING_BEANS, this::closeWaiting);
+    // This reaches the older beans that have got this one lazily.
+    beans.registerDependentBean(AFTER_LOCKING_BEANS, lockingBean);
+  }
+
+  private void closeWaiting() {
+    hasLockingBeans = false;
+    waiting.forEach(Stile::close);
+    waiting.clear();
   }
 
   /** Takes over the call of {@code close}, unless the application has turned that call off. */
@@ -56,18 +75,23 @@ final class ClientCloser
 
   @Override
   public boolean requiresDestruction(Object bean) {
-    return bean instanceof Stile;
+    return bean instanceof Stile
+        || (bean instanceof FactoryBean<?> factory && factory.getObjectType() == Stile.class);
   }
 
   @Override
   public void postProcessBeforeDestruction(Object bean, String name) {
-    if (!(bean instanceof Stile client && clientNames.contains(name))) {
-      return;
-    }
-    if (isApplicationRunning()) {
-      client.close(); // The application has removed this one bean.
-    } else {
-      destroyed.add(client);
+    // A running application has removed only this one bean.
+    boolean isEarly = hasLockingBeans && !isApplicationRunning();
+    if (bean instanceof Stile client && clientNames.contains(name)) {
+      if (isEarly) {
+        waiting.add(client);
+      } else {
+        client.close();
+      }
+    } else if (isEarly && beans.containsSingleton(name)) {
+      // The application closes this client itself, and that can't be put off.
+      beans.destroySingleton(AFTER_LOCKING_BEANS);
     }
   }
 

@@ -6,12 +6,14 @@ import io.github.stilelock.StileBuilder;
 import io.micrometer.core.instrument.MeterRegistry;
 import java.io.File;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import org.springframework.beans.factory.ObjectProvider;
-import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -20,13 +22,16 @@ import org.springframework.boot.context.properties.ConfigurationPropertiesBindHa
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.ssl.SslBundles;
+import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Primary;
+import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 import org.springframework.integration.support.locks.LockRegistry;
+import org.springframework.scheduling.TaskScheduler;
 import org.springframework.util.Assert;
 
 /**
@@ -107,9 +112,22 @@ public final class StileAutoConfiguration {
         () -> "%s=%s means milliseconds: write %2$ss or %2$sms".formatted(property, text));
   }
 
+  /**
+   * Tasks that finish during a graceful shutdown need the client and their beans. Boot creates its
+   * own executor first, so Spring would otherwise wait for those tasks only at the very end.
+   */
   @Bean
-  static BeanFactoryPostProcessor stileClosesLast() {
-    return ClientCloser::addTo;
+  static ApplicationListener<ContextClosedEvent> stileClosesAfterExecutors(
+      ConfigurableListableBeanFactory beans) {
+    return event -> {
+      for (String client : beans.getBeanNamesForType(Stile.class, false, false)) {
+        for (Class<?> type : List.of(Executor.class, TaskScheduler.class)) {
+          for (String executor : beans.getBeanNamesForType(type, false, false)) {
+            beans.registerDependentBean(client, executor);
+          }
+        }
+      }
+    };
   }
 
   @Configuration(proxyBeanMethods = false)

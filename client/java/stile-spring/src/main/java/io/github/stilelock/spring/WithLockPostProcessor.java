@@ -23,6 +23,7 @@ import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.AbstractBeanDefinition;
+import org.springframework.beans.factory.support.AbstractBeanFactory;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
@@ -40,6 +41,7 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
   private final Map<Class<?>, List<Method>> checked = new ConcurrentHashMap<>();
   private ConfigurableListableBeanFactory beans;
   private SingletonSupplier<Stile> client;
+  private ClientCloser closer;
 
   /** Creates the post-processor. */
   public WithLockPostProcessor() {
@@ -59,7 +61,7 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     super.setBeanFactory(factory);
     beans = (ConfigurableListableBeanFactory) factory;
     client = SingletonSupplier.of(() -> beans.getBean(Stile.class));
-    ClientCloser.addTo(beans);
+    closer = ClientCloser.addTo((AbstractBeanFactory) factory);
   }
 
   /** Reaches the transaction managers that this post-processor has not seen. */
@@ -109,13 +111,19 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     if (LockedMethod.HAS_TRANSACTIONS) {
       CommitCheck.addTo(bean);
     }
-    lockedMethodsOf(targetClassOf(bean));
+    check(targetClassOf(bean), beanName);
     if (Proxy.isProxyClass(bean.getClass())) {
       for (Class<?> type : bean.getClass().getInterfaces()) {
-        lockedMethodsOf(type);
+        check(type, beanName);
       }
     }
     return super.postProcessAfterInitialization(bean, beanName);
+  }
+
+  private void check(Class<?> type, String beanName) {
+    if (!lockedMethodsOf(type).isEmpty()) {
+      closer.waitFor(beanName);
+    }
   }
 
   /** Checks the methods of a type, once, and returns those that have the annotation. */

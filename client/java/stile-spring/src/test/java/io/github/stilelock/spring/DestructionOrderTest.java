@@ -20,6 +20,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.AbstractFactoryBean;
 import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
@@ -27,6 +29,7 @@ import org.springframework.boot.autoconfigure.task.TaskExecutionAutoConfiguratio
 import org.springframework.boot.autoconfigure.task.TaskSchedulingAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.Environment;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.EnableAsync;
@@ -35,7 +38,7 @@ import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
-/** The client closes last, and the application's beans keep the order that Spring gives them. */
+/** The executors end first, the other beans keep their order, and the client outlives its users. */
 class DestructionOrderTest {
   private static final Duration PATIENCE = Duration.ofSeconds(60);
   private static final List<String> EVENTS = new CopyOnWriteArrayList<>();
@@ -99,6 +102,7 @@ class DestructionOrderTest {
   /** Notes the destruction of the application's beans and of Boot's executors. */
   static class Observer implements DestructionAwareBeanPostProcessor {
     final List<String> destroyed = new ArrayList<>();
+    final List<String> afterTheClient = new ArrayList<>();
     Stile client;
 
     @Override
@@ -108,7 +112,10 @@ class DestructionOrderTest {
 
     @Override
     public void postProcessBeforeDestruction(Object bean, String name) {
-      destroyed.add(client.isClosed() ? name + " after the client" : name);
+      destroyed.add(name);
+      if (client.isClosed()) {
+        afterTheClient.add(name);
+      }
     }
   }
 
@@ -149,12 +156,100 @@ class DestructionOrderTest {
       }
     } else {
       beans.add(OwnClient.class);
-      List<String> plain = observe(boot, beans).destroyed;
-      expected = plain.stream().map(name -> name.replace(" after the client", "")).toList();
+      expected = observe(boot, beans).destroyed;
     }
     Observer actual = observe(starter, beans);
-    assertThat(actual.destroyed).hasSize(7).isEqualTo(expected);
+    assertThat(actual.destroyed).hasSize(7);
+    assertThat(resources(actual.destroyed)).hasSize(5).isEqualTo(resources(expected));
+    assertThat(actual.afterTheClient).isSubsetOf("Secrets");
     assertThat(actual.client.isClosed()).isTrue();
+  }
+
+  private static List<String> resources(List<String> names) {
+    return names.stream().filter(name -> !name.matches(".*(Executor|Scheduler)")).toList();
+  }
+
+  /** Spring's executor for virtual threads leaves its tasks to the client's interrupt. */
+  @Test
+  void clientClosesBeforeTheBeansThatLockedWorkMayNeed() {
+    Observer actual = observe(starter, List.of(Secrets.class, Exports.class));
+    assertThat(actual.afterTheClient).containsExactly("Secrets");
+  }
+
+  /** Closes its client where the starter can't put that off. */
+  static class ClientFactory extends AbstractFactoryBean<Stile> {
+    @Override
+    public Class<?> getObjectType() {
+      return Stile.class;
+    }
+
+    @Override
+    protected Stile createInstance() {
+      return Stile.connect(NODE.addresses());
+    }
+
+    @Override
+    protected void destroyInstance(Stile client) {
+      client.close();
+    }
+  }
+
+  @Test
+  void clientOfAFactoryBeanOutlivesItsUsers() {
+    Observer actual =
+        observe(starter, List.of(Exports.class, ThreadPoolTaskExecutor.class, ClientFactory.class));
+    assertThat(actual.destroyed).containsSubsequence("ThreadPoolTaskExecutor", "Exports");
+    assertThat(actual.afterTheClient).isEmpty();
+    assertThat(actual.client.isClosed()).isTrue();
+  }
+
+  static class Store {
+    @WithLock(key = "'flush'")
+    public void flush() {}
+  }
+
+  static class LazyCaller extends Resource {
+    final Store store;
+
+    LazyCaller(@Lazy Store store) {
+      this.store = store;
+    }
+  }
+
+  @Test
+  void clientOutlivesAnOlderBeanThatGetsALockingBeanLazily() {
+    var observer = new Observer();
+    starter
+        .withInitializer(it -> it.getBeanFactory().addBeanPostProcessor(observer))
+        .withBean("caller", LazyCaller.class)
+        .withBean(Store.class)
+        .run(
+            context -> {
+              observer.client = context.getBean(Stile.class);
+              context.getBean(LazyCaller.class).store.flush();
+            });
+    assertThat(observer.destroyed).contains("caller");
+    assertThat(observer.afterTheClient).isEmpty();
+  }
+
+  record LateCaller(ObjectProvider<Store> stores) {
+    @PreDestroy
+    void flush() {
+      stores.getObject().flush();
+      EVENTS.add("flushed");
+    }
+  }
+
+  @Test
+  void clientClosesAlthoughADestroyMethodCreatesALockingBean() {
+    Stile client = Stile.builder(NODE.addresses()).retryFor(PATIENCE).connect();
+    starter
+        .withBean(Stile.class, () -> client)
+        .withBean(LateCaller.class)
+        .withBean(Store.class, Store::new, definition -> definition.setScope("prototype"))
+        .run(context -> assertThat(context).hasNotFailed());
+    assertThat(EVENTS).containsExactly("flushed");
+    assertThat(client.isClosed()).isTrue();
   }
 
   private static ThreadPoolTaskExecutor waitingExecutor() {
@@ -196,6 +291,16 @@ class DestructionOrderTest {
     assertThat(NODE.isHeld("export")).isFalse();
   }
 
+  /** These are the README's properties. Boot creates this executor before all other beans. */
+  @Test
+  void bootWaitsForItsTasksBeforeTheirBeansAreDestroyed() {
+    var waiting =
+        starter.withPropertyValues("spring.task.execution.shutdown.await-termination=true");
+    Observer actual = observe(waiting, List.of(Secrets.class, Exports.class));
+    assertThat(actual.destroyed)
+        .containsSubsequence("applicationTaskExecutor", "Exports", "Secrets");
+  }
+
   static class Broken {
     Broken() {
       throw new IllegalStateException("the start fails");
@@ -203,7 +308,7 @@ class DestructionOrderTest {
   }
 
   @Test
-  void clientClosesLastAfterAFailedStart() {
+  void clientOutlivesALockingBeanAfterAFailedStart() {
     var observer = new Observer();
     starter
         .withInitializer(it -> it.getBeanFactory().addBeanPostProcessor(observer))
@@ -212,6 +317,7 @@ class DestructionOrderTest {
         .withBean(Broken.class)
         .run(context -> assertThat(context).hasFailed());
     assertThat(observer.destroyed).contains("cleaner");
+    assertThat(observer.afterTheClient).doesNotContain("cleaner");
     assertThat(observer.client.isClosed()).isTrue();
   }
 
@@ -226,12 +332,14 @@ class DestructionOrderTest {
 
   @Test
   void clientThatTheApplicationRemovesClosesAtOnce() {
-    starter.run(
-        context -> {
-          Stile client = context.getBean(Stile.class);
-          ((BeanDefinitionRegistry) context.getBeanFactory()).removeBeanDefinition("stile");
-          assertThat(client.isClosed()).isTrue();
-        });
+    starter
+        .withBean(Exports.class)
+        .run(
+            context -> {
+              Stile client = context.getBean(Stile.class);
+              ((BeanDefinitionRegistry) context.getBeanFactory()).removeBeanDefinition("stile");
+              assertThat(client.isClosed()).isTrue();
+            });
   }
 
   @Test
