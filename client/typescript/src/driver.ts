@@ -30,8 +30,6 @@ interface Link {
 
 export class Driver {
 	readonly machine: Machine;
-	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
-	readonly working = new Set<object>();
 	readonly hangingDials = new HangingDials(() => this.allowedForDials());
 	/** The options of TLS as `targetsOf` has last read them, which it does before each dial. */
 	tls: tls.ConnectionOptions | undefined;
@@ -46,7 +44,7 @@ export class Driver {
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
 	/** Who waits for the next write of a connection. */
-	private readonly writers = new Map<Conn, (() => void)[]>();
+	private writers = new Map<Conn, (() => void)[]>();
 	/** Keeps the process alive during calls. All other timers and sockets are unref'd. */
 	private readonly alive = setInterval(() => {}, LONGEST_SLEEP).unref();
 	private isAlive = false;
@@ -189,7 +187,7 @@ export class Driver {
 				}
 			});
 		}
-		const isWorking = this.working.size > 0 && !machine.closed;
+		const isWorking = machine.working.size > 0 && !machine.closed;
 		if ((machine.isBusy || isWorking) !== this.isAlive) {
 			this.isAlive = !this.isAlive;
 			this.alive[this.isAlive ? "ref" : "unref"]();
@@ -250,7 +248,7 @@ export class Driver {
 			conn.out = "";
 		}
 		if (this.writers.size > 0) {
-			this.writers.clear();
+			this.writers = new Map(); // see Machine.copyTables
 		}
 	}
 

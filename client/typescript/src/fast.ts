@@ -7,7 +7,7 @@ import type * as wire from "./wire.js";
 
 /** The unanswered fast releases of a client. A shared key can have many. */
 export class FastReleases {
-	private readonly byKey = new Map<string, Set<FastRelease>>();
+	private byKey = new Map<string, Set<FastRelease>>();
 
 	add(key: string, release: FastRelease): void {
 		const releases = this.byKey.get(key) ?? new Set();
@@ -20,6 +20,11 @@ export class FastReleases {
 		if (releases?.size === 0) {
 			this.byKey.delete(key);
 		}
+	}
+
+	/** See Machine.copyTables. */
+	copyTables(): void {
+		this.byKey = new Map(this.byKey);
 	}
 
 	/** Returns those of the key that are unanswered now, or undefined if there are none. */

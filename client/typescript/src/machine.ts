@@ -76,6 +76,8 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly fastReleases = new FastReleases();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
+	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
+	working = new Set<object>();
 	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
 	readonly shortened = new ShortenedLeases((message) => this.log("warn", message));
 
@@ -251,13 +253,16 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	 * where each discarded table keeps finished calls alive. Under load, a third of the time went to collecting them.
 	 */
 	private copyTables(): void {
-		if (this.searches.size + this.deliveries.size + this.grants.size > PAST_GRANTS) {
+		const locks = Math.max(this.grants.size, this.working.size); // work can outlast its grant
+		if (this.searches.size + this.deliveries.size + this.owed.size + locks > PAST_GRANTS) {
 			return; // large tables are rarely rehashed, and slow to copy
 		}
 		this.searches = new Set(this.searches);
 		this.orders = new Map(this.orders);
 		this.deliveries = new Set(this.deliveries);
 		this.grants = new Map(this.grants);
+		this.working = new Set(this.working);
+		this.fastReleases.copyTables();
 		for (const { conn } of this.pool.endpoints) {
 			conn?.copyTables();
 		}
