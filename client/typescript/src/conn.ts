@@ -106,7 +106,7 @@ export class Conn {
 	heard = false;
 
 	// Answers carry no number: each belongs to the oldest request with its op and key.
-	private queues = new Map<string, Request[]>();
+	private readonly queues = new Map<string, Map<string, Request[]>>();
 	private readonly lines = new wire.Lines();
 	// Lines that wait for a place. Their requests count as unanswered.
 	private readonly unsentKeeps: string[] = [];
@@ -153,11 +153,12 @@ export class Conn {
 			this.busySince = now;
 		}
 		this.unanswered.add(request);
-		const queue = this.queues.get(op + key);
+		const queues = this.queuesOf(op);
+		const queue = queues.get(key);
 		if (queue) {
 			queue.push(request);
 		} else {
-			this.queues.set(op + key, [request]);
+			queues.set(key, [request]);
 		}
 		if (this.unanswered.size <= MAX_WAITING || op === "P" || op === "H") {
 			this.writeUnsent();
@@ -241,13 +242,25 @@ export class Conn {
 	/** See Machine.copyTables. */
 	copyTables(): void {
 		this.unanswered = new Set(this.unanswered);
-		this.queues = new Map(this.queues);
+		for (const [op, queues] of this.queues) {
+			this.queues.set(op, new Map(queues));
+		}
 		this.releases = new Map(this.releases);
+	}
+
+	/** Each op has its own table, because a name made of op and key would be copied and hashed for every lookup. */
+	private queuesOf(op: string): Map<string, Request[]> {
+		let queues = this.queues.get(op);
+		if (!queues) {
+			queues = new Map();
+			this.queues.set(op, queues);
+		}
+		return queues;
 	}
 
 	/** The unanswered acquires of a key, the oldest first. */
 	acquires(key: string): readonly Request[] {
-		return this.queues.get(`A${key}`) ?? [];
+		return this.queuesOf("A").get(key) ?? [];
 	}
 
 	received(data: string, now: number): void {
@@ -298,8 +311,8 @@ export class Conn {
 
 	/** Passes an answer to its request. Returns the protocol error if it matches none. */
 	private take(answer: wire.Answer, now: number): string {
-		const name = answer.request + answer.key;
-		const queue = this.queues.get(name);
+		const queues = this.queuesOf(answer.request);
+		const queue = queues.get(answer.key);
 		const request = queue?.[0];
 		if (!request) {
 			return answer.key === "?"
@@ -314,7 +327,7 @@ export class Conn {
 			return "the server sent an answer that belongs to another request";
 		}
 		if (queue.length === 1) {
-			this.queues.delete(name);
+			queues.delete(answer.key);
 		} else {
 			queue.shift();
 		}
