@@ -8,6 +8,7 @@ import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
 import { withLength } from "./lengths.js";
 import { type Caller, Order } from "./order.js";
 import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./search.js";
+import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -62,7 +63,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	private began = 0;
 	private deadline = Number.POSITIVE_INFINITY;
-	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
+	private limit: Timer | undefined;
 	private isExtended = false;
 	private readonly order: Order;
 	/** The call's place in `order.unsent`. */
@@ -71,7 +72,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private awaitedBarrier = false;
 	private unconfirmed: Grant | undefined;
 	/** Requests with the same nonce that are pending on connections that fell silent. The first grant counts. */
-	private readonly asked = new Set<Request>();
+	private readonly asked = new SmallSet<Request>();
 
 	private nonce = "";
 	private movedFrom: Place | undefined;
@@ -116,7 +117,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		if (this.waitMs) {
 			this.deadline = now + Math.max(0, this.waitMs);
 			if (!this.triesOnce) {
-				this.limit.set(this.deadline);
+				this.setLimit(this.deadline);
 			}
 		}
 		super.start(now);
@@ -125,8 +126,13 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	/** Starts the 200 ms of an acquire that tries once. */
 	startClock(now: number): void {
 		if (!this.done) {
-			this.limit.set(now + ANSWER_GRACE);
+			this.setLimit(now + ANSWER_GRACE);
 		}
+	}
+
+	private setLimit(at: number): void {
+		this.limit ??= new Timer(this.machine.timers, (now) => this.onLimit(now));
+		this.limit.set(at);
 	}
 
 	// Routing
@@ -181,7 +187,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Waits on a silent connection again if that has recovered: the acquire is still queued there. */
 	private returnsToSilent(): boolean {
-		for (const request of this.asked) {
+		for (const request of this.asked.items) {
 			if (request.conn.isUsable) {
 				this.asked.delete(request);
 				this.request = request;
@@ -563,18 +569,18 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
 		if (this.awaitsNode && this.stillAwaitsNode(now)) {
-			this.limit.set(now + ANSWER_GRACE);
+			this.setLimit(now + ANSWER_GRACE);
 			return;
 		}
 		const extended = this.machine.unblockedAt + ANSWER_GRACE;
 		if (now < extended && (this.request || this.triesOnce) && !this.isExtended) {
 			// The request may have left only when the event loop came back. Only once, so that the call ends.
 			this.isExtended = true;
-			this.limit.set(extended);
+			this.setLimit(extended);
 			return;
 		}
 		if (this.request && now < this.deadline + ANSWER_GRACE) {
-			this.limit.set(this.deadline + ANSWER_GRACE);
+			this.setLimit(this.deadline + ANSWER_GRACE);
 			return;
 		}
 		if (this.request && !this.unconfirmed) {
@@ -632,7 +638,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	protected override finish(error: StileError | undefined, now: number): void {
 		this.unconfirmed = undefined;
-		this.limit.stop();
+		this.limit?.stop();
 		this.turn.stop();
 		super.finish(error, now);
 		if (--this.order.calls === 0) {

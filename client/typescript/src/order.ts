@@ -1,5 +1,6 @@
 /** The order of one client's acquires of one key (SPEC.md 13.17). */
 import type { Conn, Owner, Request } from "./conn.js";
+import { SmallSet } from "./small-set.js";
 import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -18,7 +19,7 @@ export class Order implements Owner {
 	/** The calls without a request out. Their numbers stand for times, so the heap yields the oldest. */
 	readonly unsent = new Timers();
 	/** The connections on which acquires of the key may be unanswered. */
-	readonly conns = new Set<Conn>();
+	readonly conns = new SmallSet<Conn>();
 	private advances = false;
 
 	constructor(private readonly key: string) {}
@@ -55,7 +56,7 @@ export class Order implements Owner {
 	before({ number }: Caller): Request[] {
 		const found: Request[] = [];
 		const isEarlier = (request: Request) => callerOf(request).number < number && callerOf(request).request === request;
-		for (const conn of this.conns) {
+		for (const conn of this.conns.items) {
 			const requests = conn.acquires(this.key);
 			if (!requests[0]) {
 				this.conns.delete(conn);

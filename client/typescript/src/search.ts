@@ -4,6 +4,7 @@ import { PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, type StileError, UnsupportedError } from "./errors.js";
 import type { Waiter } from "./further.js";
 import { Call, type HeldHost } from "./held.js";
+import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -34,14 +35,14 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	/** The request whose answer decides. */
 	request: Request | undefined;
 
-	protected readonly tried = new Set<Conn>();
+	protected readonly tried = new SmallSet<Conn>();
 	protected target: { readonly conn: Conn | undefined } | undefined; // where a redirect leads
 	protected declined = false; // since `unservedSince` a server has answered that it is not active
 	protected answerLost = false;
 	private hasWaited = false; // a server has kept one of its requests for more than PAUSE_MAX
 	private rounds = 0;
 	private roundDials = 0; // Machine.dialsEnded at the start of the round
-	private readonly again = new Timer(this.machine.timers, (now) => this.nextRound(now));
+	private again: Timer | undefined;
 	protected unservedSince = 0; // the start of the call, or when it last left a server's queue
 	private notes: Map<string, string> | undefined;
 	private waitsAt: Set<Waiter> | undefined; // for a further connection
@@ -158,6 +159,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 			return;
 		}
 		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);
+		this.again ??= new Timer(machine.timers, (now) => this.nextRound(now));
 		if (this.again.at > now + pause) {
 			const dialsAgain = machine.retryForMs !== undefined || (this.hasWaited && wasReached);
 			const goesOn = isConnected || (dialsAgain && !isDialling);
@@ -196,7 +198,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		this.tried.clear();
 		this.target = undefined;
 		this.isCrowded = false;
-		this.again.stop();
+		this.again?.stop();
 		this.roundDials = this.machine.dialsEnded;
 	}
 
@@ -258,7 +260,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	protected finish(error: StileError | undefined, _now: number): void {
 		this.stopWaiting();
 		this.request = undefined;
-		this.again.stop();
+		this.again?.stop();
 		this.machine.searches.delete(this);
 		this.end(error);
 	}
