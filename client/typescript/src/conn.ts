@@ -98,7 +98,8 @@ export class Conn {
 	values = false;
 	/** The bytes that wait to be written. */
 	out = "";
-	unanswered = new Set<Request>();
+	/** The number of requests in `queues`. */
+	unanswered = 0;
 	/** The last unanswered release of each key. */
 	releases = new Map<string, Request>();
 	/** The send time of the newest answered request. */
@@ -139,20 +140,20 @@ export class Conn {
 
 	/** Whether there is a place for a request that may wait. */
 	get hasRoom(): boolean {
-		return this.unanswered.size < MAX_WAITING;
+		return this.unanswered < MAX_WAITING;
 	}
 
 	/** When the last request other than a ping was answered; undefined while one is unanswered. */
 	get idleSince(): number | undefined {
-		return this.unanswered.size > (this.ping ? 1 : 0) ? undefined : this.usedAt;
+		return this.unanswered > (this.ping ? 1 : 0) ? undefined : this.usedAt;
 	}
 
 	send(op: string, key: string, line: string, owner: Owner | undefined, now: number): Request {
 		const request = new Request(this, op, key, owner, now, ++this.orders);
-		if (this.unanswered.size === 0) {
+		if (this.unanswered === 0) {
 			this.busySince = now;
 		}
-		this.unanswered.add(request);
+		this.unanswered++;
 		const queues = this.queuesOf(op);
 		const queue = queues.get(key);
 		if (queue) {
@@ -160,7 +161,7 @@ export class Conn {
 		} else {
 			queues.set(key, [request]);
 		}
-		if (this.unanswered.size <= MAX_WAITING || op === "P" || op === "H") {
+		if (this.unanswered <= MAX_WAITING || op === "P" || op === "H") {
 			this.writeUnsent();
 			this.write(line);
 		} else {
@@ -233,7 +234,7 @@ export class Conn {
 	private writeUnsent(): void {
 		const { unsentKeeps: keeps, unsentReleases: releases } = this;
 		if (keeps.length + releases.length > 0) {
-			const written = () => this.unanswered.size - keeps.length - releases.length;
+			const written = () => this.unanswered - keeps.length - releases.length;
 			this.write(keeps.splice(0, MAX_WITH_KEEPS - written()).join(""));
 			this.write(releases.splice(0, MAX_WITH_RELEASES - written()).join(""));
 		}
@@ -241,7 +242,6 @@ export class Conn {
 
 	/** See Machine.copyTables. */
 	copyTables(): void {
-		this.unanswered = new Set(this.unanswered);
 		for (const [op, queues] of this.queues) {
 			this.queues.set(op, new Map(queues));
 		}
@@ -256,6 +256,12 @@ export class Conn {
 			this.queues.set(op, queues);
 		}
 		return queues;
+	}
+
+	/** All unanswered requests, the oldest first. */
+	private requests(): Request[] {
+		const queues = [...this.queues.values()].flatMap((byKey) => [...byKey.values()]);
+		return queues.flat().sort((a, b) => a.order - b.order);
 	}
 
 	/** The unanswered acquires of a key, the oldest first. */
@@ -331,7 +337,7 @@ export class Conn {
 		} else {
 			queue.shift();
 		}
-		this.unanswered.delete(request);
+		this.unanswered--;
 		this.answeredSent = Math.max(this.answeredSent, request.sent);
 		if (request === this.ping) {
 			this.ping = undefined; // even unknown-op shows that the server is alive
@@ -364,8 +370,8 @@ export class Conn {
 		this.out = "";
 		this.machine.resets.push(this);
 		this.endpoint.lost(this, reason, wasLive, now);
-		const left = [...this.unanswered];
-		this.unanswered.clear();
+		const left = this.requests();
+		this.unanswered = 0;
 		this.queues.clear();
 		this.releases.clear();
 		for (const request of left) {
@@ -386,7 +392,7 @@ export class Conn {
 			} else {
 				this.silent = true;
 				this.machine.troubles++;
-				for (const request of [...this.unanswered]) {
+				for (const request of this.requests()) {
 					request.owner?.silent?.(request, now);
 				}
 				this.machine.wake(now);
@@ -401,6 +407,6 @@ export class Conn {
 			const pinged = this.readAt <= this.ping.sent ? this.ping.sent : this.readAt + PING_AFTER;
 			return pinged + (this.silent ? RESET_AFTER : SILENT_AFTER);
 		}
-		return this.unanswered.size ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
+		return this.unanswered > 0 ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
 	}
 }

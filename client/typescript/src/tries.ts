@@ -67,7 +67,7 @@ export class Tries {
 			return undefined;
 		}
 		const suits = (conn: Conn) =>
-			conn.resumes && !conn.endpoint.spare && conn.unanswered.size + tries.length <= MAX_WAITING && !tries[0]?.lacks(conn);
+			conn.resumes && !conn.endpoint.spare && conn.unanswered + tries.length <= MAX_WAITING && !tries[0]?.lacks(conn);
 		const [releasing, another] = new Set(tries.flatMap(({ key }) => machine.pool.releasesOf(key).map(({ conn }) => conn)));
 		if (releasing) {
 			return !another && suits(releasing) ? releasing : undefined;

@@ -413,7 +413,7 @@ test("10,000 cancelled acquires leave nothing in the machine", () => {
 	});
 	const callers = Array.from({ length: 10_000 }, (_, i) => world.acquire(`k${i}`, { wait: 60_000 }));
 	world.run(100);
-	assert.ok(world.servers.every(({ conns }) => conns.every(({ unanswered }) => unanswered.size < 1024)));
+	assert.ok(world.servers.every(({ conns }) => conns.every(({ unanswered }) => unanswered < 1024)));
 	const idle = new World(2).machine;
 	for (const server of world.servers) {
 		server.script = (line) => (line.startsWith("C") ? `T ${line.split(" ")[1]}\n${line}` : undefined);
