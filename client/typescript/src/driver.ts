@@ -11,6 +11,7 @@ import { messageOf } from "./foreign.js";
 import { HangingDials } from "./hanging-dials.js";
 import { Lifelines } from "./lifeline.js";
 import { LifelineSocket } from "./lifeline-socket.js";
+import { List } from "./list.js";
 import { ClientLog, type Log } from "./log.js";
 import { Machine, type Settings } from "./machine.js";
 import { Preparations } from "./preparations.js";
@@ -30,6 +31,8 @@ interface Link {
 
 export class Driver {
 	readonly machine: Machine;
+	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
+	readonly working = new List<object>();
 	readonly hangingDials = new HangingDials(() => this.allowedForDials());
 	/** The options of TLS as `targetsOf` has last read them, which it does before each dial. */
 	tls: tls.ConnectionOptions | undefined;
@@ -98,7 +101,7 @@ export class Driver {
 	}
 
 	private async finishClosing(): Promise<void> {
-		const deliveries = [...this.machine.deliveries];
+		const deliveries = this.machine.deliveries.toArray();
 		if (this.machine.unreleased.size > 0) {
 			// Work that stops at once releases its lock first, because the process may exit next.
 			await new Promise((resolve) => setImmediate(resolve));
@@ -187,7 +190,7 @@ export class Driver {
 				}
 			});
 		}
-		const isWorking = machine.working.size > 0 && !machine.closed;
+		const isWorking = this.working.size > 0 && !machine.closed;
 		if ((machine.isBusy || isWorking) !== this.isAlive) {
 			this.isAlive = !this.isAlive;
 			this.alive[this.isAlive ? "ref" : "unref"]();

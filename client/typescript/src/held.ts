@@ -13,6 +13,7 @@ import {
 	UnsupportedError,
 } from "./errors.js";
 import { type ShortenedLeases, withLength } from "./lengths.js";
+import type { Entry, List } from "./list.js";
 import { type Pool, Turns } from "./pool.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
@@ -45,7 +46,7 @@ export interface HeldHost {
 	readonly callbacks: (() => void)[];
 	readonly grants: Map<string, Grant>;
 	readonly unreleased: Set<Grant>;
-	readonly deliveries: Set<Delivery>;
+	readonly deliveries: List<Delivery>;
 	readonly owed: Set<Delivery>;
 	readonly keeps: Set<Keep>;
 	readonly closed: boolean;
@@ -443,6 +444,7 @@ export class Delivery extends Call implements Owner {
 	mayBeSent: ((now: number) => boolean) | undefined;
 	/** Until the claim is a record, each copy is an F in place of an R. */
 	claimRecord: ClaimRecord | undefined;
+	private entry: Entry<Delivery> | undefined; // in machine.deliveries
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
@@ -474,13 +476,13 @@ export class Delivery extends Call implements Owner {
 	start(now: number, expires = Number.NEGATIVE_INFINITY): void {
 		this.ends = now + DELIVER_FOR;
 		this.expires = expires;
-		this.machine.deliveries.add(this);
+		this.entry = this.machine.deliveries.add(this);
 		this.write(now);
 	}
 
 	override end(error?: StileError): boolean {
 		this.timer.stop();
-		this.machine.deliveries.delete(this);
+		this.machine.deliveries.delete(this.entry);
 		this.machine.owed.delete(this);
 		return super.end(error);
 	}

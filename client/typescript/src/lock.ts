@@ -333,7 +333,7 @@ export async function runAndRelease<L extends Held, T>(
 	work: (lock: L) => T | Promise<T>,
 	release: (lock: L) => Promise<void>,
 ): Promise<T> {
-	driver.machine.working.add(lock);
+	const entry = driver.working.add(lock);
 	driver.settle();
 	let result: T;
 	try {
@@ -350,7 +350,7 @@ export async function runAndRelease<L extends Held, T>(
 		await driver.within(RELEASE_WAIT, release(lock)).catch(() => {});
 		throw isLoss(error, lock) ? lock.signal.reason : error;
 	} finally {
-		driver.machine.working.delete(lock);
+		driver.working.delete(entry);
 		driver.settle();
 	}
 	await driver.within(RELEASE_WAIT, release(lock));

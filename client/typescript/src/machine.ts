@@ -15,6 +15,7 @@ import { FastReleases } from "./fast.js";
 import type { Delivery, Grant, Keep } from "./held.js";
 import { ShortenedLeases } from "./lengths.js";
 import type { Lifelines } from "./lifeline.js";
+import { List } from "./list.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
 import type { Search } from "./search.js";
@@ -68,16 +69,14 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	/** Counts lost connections, silences and redirects. */
 	troubles = 0;
 
-	searches = new Set<Search>();
+	readonly searches = new List<Search>();
 	orders = new Map<string, Order>(); // by key
 	readonly waitingForConnection = new Set<Search>();
-	deliveries = new Set<Delivery>();
+	readonly deliveries = new List<Delivery>();
 	readonly owed = new Set<Delivery>(); // releases whose callers have had their error
 	readonly fastReleases = new FastReleases();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
-	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
-	working = new Set<object>();
 	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
 	readonly shortened = new ShortenedLeases((message) => this.log("warn", message));
 
@@ -163,7 +162,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 			this.onReady(now);
 		}
 		// Releases go first, so that the acquires of their keys follow them.
-		for (const delivery of [...this.deliveries]) {
+		for (const delivery of this.deliveries.toArray()) {
 			delivery.connected(now);
 		}
 		this.wake(now);
@@ -253,15 +252,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	 * where each discarded table keeps finished calls alive. Under load, a third of the time went to collecting them.
 	 */
 	private copyTables(): void {
-		const locks = Math.max(this.grants.size, this.working.size); // work can outlast its grant
-		if (this.searches.size + this.deliveries.size + this.owed.size + locks > PAST_GRANTS) {
+		if (this.searches.size + this.deliveries.size + this.owed.size + this.grants.size > PAST_GRANTS) {
 			return; // large tables are rarely rehashed, and slow to copy
 		}
-		this.searches = new Set(this.searches);
 		this.orders = new Map(this.orders);
-		this.deliveries = new Set(this.deliveries);
 		this.grants = new Map(this.grants);
-		this.working = new Set(this.working);
 		this.fastReleases.copyTables();
 		for (const { conn } of this.pool.endpoints) {
 			conn?.copyTables();
@@ -277,7 +272,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 			search.end(new TooManyCallsError("100,000 calls are waiting, which is the limit of one client: start fewer at once"));
 			return;
 		}
-		this.searches.add(search);
+		search.entry = this.searches.add(search);
 		search.start(now);
 		if (search instanceof Acquire && search.triesOnce) {
 			if (this.ready) {
@@ -291,7 +286,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	/** Ends every call, and reports every lock as lost. Releases and records under way go on (SPEC.md 13.31). */
 	close(now: number): void {
 		this.closed = true;
-		for (const search of [...this.searches]) {
+		for (const search of this.searches.toArray()) {
 			search.giveUp(new ClosedError("the client was closed", search.mayHaveHappened), now);
 		}
 		const renewals = [...this.keeps].filter(({ record }) => !record);

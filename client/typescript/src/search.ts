@@ -4,6 +4,7 @@ import { PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, type StileError, UnsupportedError } from "./errors.js";
 import type { Waiter } from "./further.js";
 import { Call, type HeldHost } from "./held.js";
+import type { Entry, List } from "./list.js";
 import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
@@ -24,7 +25,7 @@ export function awaitsValues(error: unknown): boolean {
 
 /** What a search needs of the machine. */
 export interface SearchHost extends HeldHost {
-	readonly searches: Set<Search>;
+	readonly searches: List<Search>;
 	readonly waitingForConnection: Set<Search>;
 	readonly retryForMs: number | undefined;
 	readonly dialsEnded: number;
@@ -34,6 +35,8 @@ export interface SearchHost extends HeldHost {
 export abstract class Search<Host extends SearchHost = SearchHost> extends Call<Host> implements Owner, Waiter {
 	/** The request whose answer decides. */
 	request: Request | undefined;
+	/** Its place in `machine.searches`. */
+	entry: Entry<Search> | undefined;
 
 	protected readonly tried = new SmallSet<Conn>();
 	protected target: { readonly conn: Conn | undefined } | undefined; // where a redirect leads
@@ -261,7 +264,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		this.stopWaiting();
 		this.request = undefined;
 		this.again?.stop();
-		this.machine.searches.delete(this);
+		this.machine.searches.delete(this.entry);
 		this.end(error);
 	}
 

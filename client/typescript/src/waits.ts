@@ -30,7 +30,7 @@ export class LongWaits {
 	private look(now: number): void {
 		let oldest = NEVER;
 		this.asked = this.asked.filter(({ at }) => now < at + LONG_WAIT);
-		for (const call of this.machine.searches) {
+		for (const call of this.machine.searches.toArray()) {
 			if (call instanceof Acquire) {
 				const whole = call.partOf ?? call;
 				if (now >= whole.waitsSince + LONG_WAIT) {
