@@ -325,8 +325,9 @@ export class Conn {
 				? `the server answered ${wire.reason(answer)}`
 				: "the server sent an answer that matches no request";
 		}
+		const repeatsToken = answer.op === "R" || answer.op === "K" || answer.op === "F";
 		if (
-			("RKF".includes(answer.op) && answer.token !== request.token) ||
+			(repeatsToken && answer.token !== request.token) ||
 			(answer.op === "C" && answer.nonce !== request.nonce) ||
 			(answer.op === "A" && this.machine.knows(answer.token) && !request.owner?.asksTwice?.(request))
 		) {

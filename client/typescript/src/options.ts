@@ -226,7 +226,10 @@ export function toKey(key: string): string {
 }
 
 /** Returns the bytes of a value; an empty one is none. */
-export function toValue(value: LeaseOptions["value"] = ""): string {
+export function toValue(value: LeaseOptions["value"]): string {
+	if (value === undefined) {
+		return "";
+	}
 	const bytes =
 		typeof value === "string"
 			? wire.encode(value)

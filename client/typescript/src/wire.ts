@@ -42,8 +42,8 @@ export const isKey = (bytes: string): boolean => bytes !== "?" && KEY.test(bytes
 export const isName = (bytes: string): boolean => NAME.test(bytes);
 export const isSecret = (bytes: string): boolean => KEY.test(bytes);
 
-export const isToken = (text: string): boolean =>
-	/^[1-9][0-9]{0,19}$/.test(text) && (text.length < MAX_TOKEN.length || text <= MAX_TOKEN);
+const fits64Bits = (digits: string): boolean => digits.length < MAX_TOKEN.length || digits <= MAX_TOKEN;
+export const isToken = (text: string): boolean => /^[1-9][0-9]{0,19}$/.test(text) && fits64Bits(text);
 
 export function splitAddress(bytes: string): { host: string; port: number } | undefined {
 	const colon = bytes.lastIndexOf(":");
@@ -159,7 +159,7 @@ export function parseAnswer(line: string): Answer | undefined {
 		return parseRare(line);
 	}
 	const { 1: op = "", 2: key = "", 3: token = "", 4: lease } = match;
-	if (key === "?" || !isToken(token) || (op !== "R" && !lease)) {
+	if (key === "?" || !fits64Bits(token) || (op !== "R" && !lease)) {
 		return undefined;
 	}
 	const answer = new Answer(op, op, key);
