@@ -242,8 +242,11 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Returns a connection of the rotation that suits better, or else the same. */
 	private improve(conn: Conn): Conn {
+		if (this.fit(conn) === SUITS) {
+			return conn;
+		}
 		let best = conn;
-		for (const other of this.fit(conn) < SUITS ? this.machine.pool.rotation() : []) {
+		for (const other of this.machine.pool.rotation()) {
 			if (!other.endpoint.spare && other.hasRoom && this.mayAsk(other) && this.fit(other) > this.fit(best)) {
 				best = other;
 			}

@@ -55,19 +55,19 @@ export class Order implements Owner {
 	/** For each connection the last request there of an earlier call that still waits. The youngest call's comes first. */
 	before({ number }: Caller): Request[] {
 		const found: Request[] = [];
-		const isEarlier = (request: Request) => callerOf(request).number < number && callerOf(request).request === request;
 		for (const conn of this.conns.items) {
 			const requests = conn.acquires(this.key);
 			if (!requests[0]) {
 				this.conns.delete(conn);
 			} else if (callerOf(requests[0]).number < number) {
+				const isEarlier = (request: Request) => callerOf(request).number < number && callerOf(request).request === request;
 				const request = requests.findLast(isEarlier);
 				if (request) {
 					found.push(request);
 				}
 			}
 		}
-		return found.sort((a, b) => callerOf(b).number - callerOf(a).number);
+		return found.length < 2 ? found : found.sort((a, b) => callerOf(b).number - callerOf(a).number);
 	}
 
 	/** Cancels an unused nonce behind the request. The answer proves that the request has reached the queue (SPEC.md 3.4). */

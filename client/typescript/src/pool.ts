@@ -52,6 +52,21 @@ export class Pool {
 		return spares.length > 0 ? [...serving, ...spares] : serving;
 	}
 
+	/** The first connection of the rotation that suits. Every acquire asks for it, so this builds no list. */
+	first(suits: (conn: Conn) => boolean): Conn | undefined {
+		let spare: Conn | undefined;
+		for (let i = 0; i < this.endpoints.length; i++) {
+			const conn = this.endpoints[(this.cursor + i) % this.endpoints.length]?.conn;
+			if (conn?.isUsable && suits(conn)) {
+				if (!conn.endpoint.spare) {
+					return conn;
+				}
+				spare ??= conn;
+			}
+		}
+		return spare;
+	}
+
 	/** The next acquire begins behind this one. */
 	passCursor(conn: Conn): void {
 		this.cursor = (this.endpoints.findIndex((endpoint) => endpoint.conn === conn) + 1) % this.endpoints.length;
@@ -242,7 +257,7 @@ export class Turns {
 		const isNew = (conn: Conn) => fits(conn) && !this.failed?.has(conn);
 		const target = this.target?.conn;
 		this.target = undefined;
-		this.last = target && fits(target) ? target : origin && isNew(origin) ? origin : this.pool.rotation().find(isNew);
+		this.last = target && fits(target) ? target : origin && isNew(origin) ? origin : this.pool.first(isNew);
 		if (!this.last) {
 			this.pool.demandAll(now);
 			this.failed = new Set([...(this.failed ?? [])].filter(({ dead }) => !dead));

@@ -76,7 +76,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	/** The connection that a redirect named, or else the next of this round. */
 	protected next(): Conn | undefined {
 		const target = this.target?.conn;
-		return target && this.mayAsk(target) ? target : this.machine.pool.rotation().find((conn) => this.mayAsk(conn));
+		return target && this.mayAsk(target) ? target : this.machine.pool.first((conn) => this.mayAsk(conn));
 	}
 
 	/** Returns true if the active node, which a redirect has named, can't serve the call. It then fails, or waits for a hello. */

@@ -72,7 +72,7 @@ export class Tries {
 		if (releasing) {
 			return !another && suits(releasing) ? releasing : undefined;
 		}
-		const conn = machine.pool.rotation().find(suits);
+		const conn = machine.pool.first(suits);
 		if (conn) {
 			machine.pool.passCursor(conn);
 		}
