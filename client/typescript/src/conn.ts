@@ -231,12 +231,16 @@ export class Conn {
 		this.out += lines;
 	}
 
+	/** The number of unanswered requests that don't wait for a place. */
+	private get written(): number {
+		return this.unanswered - this.unsentKeeps.length - this.unsentReleases.length;
+	}
+
 	private writeUnsent(): void {
 		const { unsentKeeps: keeps, unsentReleases: releases } = this;
 		if (keeps.length + releases.length > 0) {
-			const written = () => this.unanswered - keeps.length - releases.length;
-			this.write(keeps.splice(0, MAX_WITH_KEEPS - written()).join(""));
-			this.write(releases.splice(0, MAX_WITH_RELEASES - written()).join(""));
+			this.write(keeps.splice(0, MAX_WITH_KEEPS - this.written).join(""));
+			this.write(releases.splice(0, MAX_WITH_RELEASES - this.written).join(""));
 		}
 	}
 

@@ -172,7 +172,7 @@ export class Driver {
 		this.runReports();
 	}
 
-	/** Applies the machine's effects. */
+	/** Applies the machine's effects. It runs several times for each lock, and a closure in it would allocate each time. */
 	settle(): void {
 		const { machine } = this;
 		this.runCallbacks();
@@ -180,15 +180,7 @@ export class Driver {
 			this.settleRare();
 		}
 		if (machine.writes.length > 0 && !this.flushes) {
-			// Everything that this turn of the event loop sends goes out together.
-			this.flushes = true;
-			const since = monotonic();
-			nextTick(() => {
-				this.flush();
-				if (monotonic() > since + BLOCKED) {
-					this.act((machine, now) => machine.wasBlocked(now));
-				}
-			});
+			this.flushSoon();
 		}
 		const isWorking = this.working.size > 0 && !machine.closed;
 		if ((machine.isBusy || isWorking) !== this.isAlive) {
@@ -198,6 +190,18 @@ export class Driver {
 		this.afterInput?.();
 		this.sleep();
 		this.runReports();
+	}
+
+	/** Everything that this turn of the event loop sends goes out together. */
+	private flushSoon(): void {
+		this.flushes = true;
+		const since = monotonic();
+		nextTick(() => {
+			this.flush();
+			if (monotonic() > since + BLOCKED) {
+				this.act((machine, now) => machine.wasBlocked(now));
+			}
+		});
 	}
 
 	private runCallbacks(): void {
@@ -301,7 +305,7 @@ export class Driver {
 			clearTimeout(this.timer);
 			this.wakesAt = next;
 			const wait = Math.min(Math.max(0, next - monotonic()), LONGEST_SLEEP);
-			this.timer = setTimeout(() => this.wake(), wait).unref();
+			this.timer = setTimeout(this.wake.bind(this), wait).unref();
 		}
 	}
 

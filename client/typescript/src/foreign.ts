@@ -67,10 +67,12 @@ function tell(this: AbortSignal): void {
 	}
 }
 
+function doNothing(): void {}
+
 /** Listens until the returned function is called. Calls share one listener on a signal, as Node warns of more than ten. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
 	if (!signal) {
-		return () => {};
+		return doNothing;
 	}
 	const all = listeners.get(signal) ?? new Set();
 	if (all.size === 0) {
