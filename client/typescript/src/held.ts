@@ -427,6 +427,9 @@ export interface ClaimRecord {
 	recordRefused(): LeaseLostError;
 }
 
+const servesRelease = (): boolean => true;
+const servesCancel = (conn: Conn): boolean => conn.resumes;
+
 /**
  * A release, or the cancel of a nonce.
  *
@@ -556,7 +559,7 @@ export class Delivery extends Call implements Owner {
 		if (this.mayBeSent?.(now) === false) {
 			return;
 		}
-		const conn = this.turns.next(this.origin, (conn) => this.op === "R" || conn.resumes, now);
+		const conn = this.turns.next(this.origin, this.op === "R" ? servesRelease : servesCancel, now);
 		this.needsConnection = !conn;
 		if (!conn) {
 			return;

@@ -253,16 +253,26 @@ export class Turns {
 			this.failed.delete(this.last);
 			this.failed.add(this.last);
 		}
-		const fits = (conn: Conn) => conn.isUsable && suits(conn);
-		const isNew = (conn: Conn) => fits(conn) && !this.failed?.has(conn);
 		const target = this.target?.conn;
 		this.target = undefined;
-		this.last = target && fits(target) ? target : origin && isNew(origin) ? origin : this.pool.first(isNew);
-		if (!this.last) {
-			this.pool.demandAll(now);
-			this.failed = new Set([...(this.failed ?? [])].filter(({ dead }) => !dead));
-			this.last = [...this.failed].find(fits);
+		if (target?.isUsable && suits(target)) {
+			this.last = target;
+		} else if (origin?.isUsable && suits(origin) && !this.failed?.has(origin)) {
+			this.last = origin;
+		} else {
+			this.last = this.another(suits, now);
 		}
 		return this.last;
+	}
+
+	/** A connection that has not failed, or else the one whose failure is the oldest. */
+	private another(suits: (conn: Conn) => boolean, now: number): Conn | undefined {
+		const untried = this.pool.first((conn) => suits(conn) && !this.failed?.has(conn));
+		if (untried) {
+			return untried;
+		}
+		this.pool.demandAll(now);
+		this.failed = new Set([...(this.failed ?? [])].filter(({ dead }) => !dead));
+		return [...this.failed].find((conn) => conn.isUsable && suits(conn));
 	}
 }
