@@ -138,6 +138,8 @@ interface Purpose {
 	isReported?: boolean;
 	awaitsNode?: boolean;
 	isInternal?: boolean;
+	/** Whether the lock goes straight to runAndRelease. */
+	isForBlock?: boolean;
 	partOf?: Wait;
 	/** The call's place among the calls for the key, if it has one already. */
 	number?: number | undefined;
@@ -262,11 +264,12 @@ export class Client implements AsyncDisposable {
 		wait: number,
 		{ leaseMs, share, value, maxHoldMs }: Terms,
 		{ signal, renew = true }: AcquireOptions,
-		{ leads = false, awaitsNode = false, isInternal = false, partOf, number }: Purpose,
+		{ leads = false, awaitsNode = false, isInternal = false, isForBlock = false, partOf, number }: Purpose,
 	): Promise<Lock> {
 		const { machine } = this.#driver;
 		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
-		const toLock = ({ grant }: Acquire) => new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads, maxHoldMs);
+		const toLock = ({ grant }: Acquire) =>
+			new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads, maxHoldMs, isForBlock);
 		let call: Acquire | undefined;
 		const taking = this.#call(
 			signal,
@@ -332,7 +335,7 @@ export class Client implements AsyncDisposable {
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
 		checkWork(work);
-		const lock = await this.#acquire(key, options);
+		const lock = await this.#acquire(key, options, { isForBlock: true });
 		return await runAndRelease(this.#driver, lock, work, endBlock);
 	}
 
@@ -350,7 +353,7 @@ export class Client implements AsyncDisposable {
 		checkWork(work);
 		checkOptions(options, ACQUIRE_OPTIONS);
 		const waitMs = options.waitMs ?? 0;
-		const lock = await unlessBusy(this.#acquire(key, { ...options, waitMs }, { awaitsNode: waitMs === 0 }));
+		const lock = await unlessBusy(this.#acquire(key, { ...options, waitMs }, { awaitsNode: waitMs === 0, isForBlock: true }));
 		if (!lock) {
 			return { outcome: "busy" };
 		}

@@ -59,7 +59,16 @@ export class Lock implements AsyncDisposable {
 	#wasLostAtRelease = false;
 
 	/** @internal */
-	constructor(driver: Driver, grant: Grant, key: string, shared: boolean, renew: boolean, leads: boolean, maxHoldMs?: number) {
+	constructor(
+		driver: Driver,
+		grant: Grant,
+		key: string,
+		shared: boolean,
+		renew: boolean,
+		leads: boolean,
+		maxHoldMs?: number,
+		isForBlock = false,
+	) {
 		this.#driver = driver;
 		this.#grant = grant;
 		this.key = key;
@@ -69,7 +78,8 @@ export class Lock implements AsyncDisposable {
 		const loss = new Loss();
 		this.#loss = loss;
 		grant.hold(renew, () => loss.tell(grant), leads, maxHoldMs);
-		grant.handle = new WeakRef(this);
+		// A WeakRef is slow, and the lock of a block can't be forgotten: see Driver.working.
+		grant.handle = isForBlock ? undefined : new WeakRef(this);
 	}
 
 	/**

@@ -127,6 +127,29 @@ test("a leader whose work never ends is not collected, and keeps the process ali
 	assert.equal(stdout, "true\n");
 });
 
+test("the lock of a block whose work never ends is not collected", async () => {
+	await using server = await startTestServer();
+	const { stdout } = await run(
+		server.address,
+		`const weak = [];
+		for (const method of ["lock", "runIfFree"]) {
+			await new Promise((resolve) => {
+				void locks[method](method, (lock) => {
+					weak.push(new WeakRef(lock));
+					resolve();
+					return new Promise(() => {});
+				});
+			});
+		}
+		await sleep(0);
+		gc();
+		console.log(weak.map((lock) => lock.deref()?.held).join());
+		process.exit();`,
+		"--expose-gc",
+	);
+	assert.equal(stdout, "true,true\n");
+});
+
 test("10,000 cancelled acquires leave no memory behind", async () => {
 	await using server = await startTestServer();
 	const { stdout } = await run(
