@@ -57,6 +57,7 @@ from ._resume import Resume
 from ._runtime import monotonic
 from ._several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
+from ._task_waiter import TaskWaiter
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
@@ -89,34 +90,10 @@ async def settle(result: object) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
-class Waiter:
-    """Lets a task wait for the end of a call."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._ended: asyncio.Future[bool] = self._loop.create_future()
-
-    def notify(self) -> None:
-        self._loop.call_soon_threadsafe(self._end)
-
-    def _end(self, in_time: bool = True) -> None:
-        if not self._ended.done():
-            self._ended.set_result(in_time)
-
-    async def wait(self, within: float | None = None) -> bool:
-        if within is None:
-            return await self._ended
-        timer = self._loop.call_later(within, self._end, False)
-        try:
-            return await self._ended
-        finally:
-            timer.cancel()
-
-
 async def wait_for_queue(queue: BackgroundQueue) -> None:
     """Is BackgroundQueue.wait for a task."""
-    waiter = Waiter()
-    if within := queue.when_done(waiter.notify):
+    waiter = TaskWaiter()
+    if within := queue.when_done(waiter):
         await waiter.wait(within)
 
 
@@ -135,8 +112,8 @@ async def report_failure(hook: Hook, key: str | bytes, began: float, error: Base
 
 async def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
     """Starts a call, waits for its end, and returns the result or raises its error."""
-    waiter = Waiter()
-    call.notify = waiter.notify
+    waiter = TaskWaiter()
+    call.notify = waiter
     try:
         driver.post(lambda machine, now: machine.begin(call, now))
         if not await waiter.wait(within):
@@ -203,10 +180,10 @@ class AsyncHold(BaseHold):
         if unawaited.get():  # every release passes here, so the rare case alone pays for a coroutine
             await wait_for_own_lines()
 
-    async def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
-        waiter = Waiter()
-        self._driver.join(attempt, waiter.notify)
-        return await waiter.wait(within or RELEASE_BACKSTOP)
+    def _wait_for(self, attempt: Releasing, within: float | None) -> Awaitable[bool]:
+        waiter = TaskWaiter()
+        self._driver.join(attempt, waiter)
+        return waiter.wait(within or RELEASE_BACKSTOP)
 
     async def __aenter__(self) -> Self:
         self._enter()
@@ -263,8 +240,8 @@ class AsyncLock(AsyncHold, BaseLock):
         await self._keep(Keep(self._grant, lease_to_ms(lease), None))
 
     async def _keep(self, keep: Keep, last: bool = False) -> None:
-        waiter = Waiter()
-        self._begin_keep(keep, last, waiter.notify)
+        waiter = TaskWaiter()
+        self._begin_keep(keep, last, waiter)
         await waiter.wait()
         if keep.warned:
             await wait_for_queue(lines)
@@ -476,9 +453,9 @@ class AsyncClient(BaseClient):
         try:
             answer = ask(driver, attempt)
             if not (answer and await answer):
-                waiter = Waiter()
+                waiter = TaskWaiter()
                 within = None if attempt.until_served else self._backstop(wait_ms)
-                driver.join(attempt, waiter.notify)
+                driver.join(attempt, waiter)
                 if not await waiter.wait(within):
                     raise stalled(within or 0)
                 if attempt.awaits_log:
@@ -767,8 +744,8 @@ class AsyncClient(BaseClient):
             return
         driver.close(wait=False)
         if driver.may_await_close():
-            waiter = Waiter()
-            driver.when_closed(waiter.notify)
+            waiter = TaskWaiter()
+            driver.when_closed(waiter)
             await waiter.wait(CLOSE_BACKSTOP)
         if self._hook:
             await wait_for_queue(self._hook.queue)

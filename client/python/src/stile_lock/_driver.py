@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import functools
 import logging
 import os
 import select
@@ -29,6 +31,7 @@ from ._log import Log
 from ._machine import Machine
 from ._runtime import LONGEST_SLEEP, in_hub, in_own_thread, may_poll, monotonic, start_thread
 from ._settings import Settings, default_name
+from ._task_waiter import TaskWaiter, wake
 from ._timers import NEVER
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
@@ -401,11 +404,24 @@ class Driver:
             for level, message, values in logs:
                 self.log.add(level, message, *values)
         callbacks, self.machine.callbacks = self.machine.callbacks, []
-        for notify in callbacks:
-            try:
-                notify()
-            except RuntimeError as why:  # the event loop of the caller is closed
-                self.log.add(logging.DEBUG, "the caller of a call that ended is gone: %s", why)
+        # Each wake-up of a loop is a system call and a switch of the GIL, so the tasks of a loop share one wake-up.
+        # It comes last, so that a task finds every loss that was reported before the end of its call.
+        waits: dict[asyncio.AbstractEventLoop, list[asyncio.Future[bool]]] = {}
+        try:
+            for notify in callbacks:
+                if type(notify) is TaskWaiter:
+                    waits.setdefault(notify.loop, []).append(notify.ended)
+                else:
+                    self._notify(notify)
+        finally:
+            for loop, ended in waits.items():
+                self._notify(functools.partial(wake, loop, ended))
+
+    def _notify(self, notify: Callable[[], None]) -> None:
+        try:
+            notify()
+        except RuntimeError as why:  # the event loop of the caller is closed
+            self.log.add(logging.DEBUG, "the caller of a call that ended is gone: %s", why)
 
     def _read(self, conn: Conn) -> None:
         while not conn.dead:
