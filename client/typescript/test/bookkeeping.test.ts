@@ -1,0 +1,93 @@
+/** The lists and tables that every call passes through. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Conn, Request } from "../src/conn.js";
+import { FastRelease } from "../src/fast.js";
+import { type Entry, List } from "../src/list.js";
+import { SmallSet } from "../src/small-set.js";
+import { dice, World } from "./world.js";
+
+test("a List and a SmallSet have the items of a Set, in the same order", () => {
+	const roll = dice(1);
+	const items: { id: number; entry?: Entry<object> }[] = [{ id: 0 }, { id: 1 }, { id: 2 }, { id: 3 }];
+	const expected = new Set<object>();
+	const list = new List<object>();
+	const small = new SmallSet<object>();
+	for (let step = 0; step < 1000; step++) {
+		const item = items[roll(items.length)];
+		assert.ok(item);
+		assert.equal(small.has(item), expected.has(item));
+		if (roll(2) === 0) {
+			list.delete(item.entry);
+			assert.equal(item.entry?.next ?? item.entry?.previous, undefined);
+			assert.equal(small.delete(item), expected.delete(item));
+		} else {
+			if (!expected.has(item)) {
+				item.entry = list.add(item);
+			}
+			small.add(item);
+			expected.add(item);
+		}
+		assert.deepEqual([list.size, list.toArray()], [expected.size, [...expected]]);
+		assert.deepEqual([small.size, small.items], [expected.size, [...expected]]);
+	}
+});
+
+test("the first connection that suits follows the order of the rotation", () => {
+	const roll = dice(2);
+	const { pool } = new World(4).machine;
+	const conns = pool.rotation();
+	for (let step = 0; step < 1000; step++) {
+		for (const endpoint of pool.endpoints) {
+			assert.ok(endpoint.conn);
+			endpoint.spare = roll(2) === 0;
+			endpoint.conn.silent = roll(4) === 0;
+		}
+		pool.passCursor(conns[roll(conns.length)] as Conn);
+		const suitable = conns.filter(() => roll(3) > 0);
+		const suits = (conn: Conn) => suitable.includes(conn);
+		assert.equal(pool.first(suits), pool.rotation().find(suits));
+	}
+});
+
+test("the requests of a silent or lost connection move on in the order in which they were sent", () => {
+	const world = new World(1);
+	world.server(1).script = () => undefined;
+	const [conn] = world.machine.pool.rotation();
+	assert.ok(conn);
+	const silent: string[] = [];
+	const dropped: string[] = [];
+	const owner = {
+		answered() {},
+		silent: ({ op, key }: Request) => silent.push(op + key),
+		dropped: ({ op, key }: Request) => dropped.push(op + key),
+	};
+	const names = ["Ax", "Ry", "Ay", "Kx", "Ax", "Rx", "Ay"];
+	for (const name of names) {
+		world.act(() => conn.send(name.charAt(0), name.charAt(1), `${name}\n`, owner, world.now));
+	}
+	conn.copyTables();
+	world.server(1).say("T x", conn);
+	world.run(5000);
+	assert.deepEqual(silent, names.slice(1));
+	assert.deepEqual(dropped, names.slice(1));
+	assert.equal(conn.unanswered, 0);
+});
+
+test("a fast release is known until its answer, although the tables are copied", () => {
+	const world = new World(1);
+	const { machine } = world;
+	const caller = world.acquire("door");
+	world.run(10);
+	const { grant } = caller;
+	assert.ok(grant);
+	const release = new FastRelease(machine.fastReleases, grant, undefined);
+	world.act(() => grant.release(release, world.now));
+	for (let i = 0; i < 3000; i++) {
+		machine.forget(`other-${i}`);
+	}
+	assert.deepEqual(machine.fastReleases.of("door"), [release]);
+	world.run(10);
+	assert.equal(machine.fastReleases.of("door"), undefined);
+	assert.ok(release.isConfirmed && !machine.isBusy);
+});
