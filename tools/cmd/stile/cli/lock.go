@@ -60,7 +60,7 @@ Ctrl+Z suspends the job and stile, so the lease is not renewed. Type fg soon, be
 
 If you send a signal to stile, it passes the signal on to the whole job. A signal that was ignored when stile started, as under nohup, stays ignored. If you suspend only the command (kill -STOP), stile keeps the lock.
 
-If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is suspended or killed, a watchdog process does this. After a kill, the watchdog also releases KEY as soon as the job has exited. Nothing can stop the job in time if the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
+If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is suspended or killed, a watchdog process does this. After a kill, the watchdog also releases KEY as soon as the job and its daemons have exited. Nothing can stop the job in time if the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
 stile can't send signals to a command that runs as another user, as with sudo. If a signal fails, stile warns and holds KEY until the command exits. Run stile under sudo instead: sudo stile lock KEY -- COMMAND.
 
