@@ -45,16 +45,16 @@ type page struct {
 	missing error // the first
 }
 
-func (p *page) median(name, variant string) float64 {
+func (p *page) figure(name, variant string) *Row {
 	for _, t := range p.tables {
 		for _, row := range t.Figures {
 			if row.Name == name && row.Variant == variant && len(row.Rounds) > 0 {
-				return row.Median
+				return row
 			}
 		}
 	}
 	p.missing = cmp.Or(p.missing, fmt.Errorf("the results lack %q (%s): measure its workload again", name, variant))
-	return math.NaN()
+	return new(Row)
 }
 
 func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -93,36 +93,36 @@ func (p *page) systems() (table, svg string) {
 		comparison
 	}{{"In memory", goAlone}, {"Three nodes, on disk", goQuorum}} {
 		for i, s := range append([]side{group.stile, group.stile.fast()}, group.rivals...) {
-			count := func(in situation) chart.Cell {
-				v := p.median(group.rate(in), s.name)
-				return chart.Cell{Value: v, Label: rounded(v)}
+			row := chart.Row{Name: s.name, Colour: chart.Grey}
+			cells := []string{s.name, p.figure(group.rate(near), s.name).shown()}
+			add := func(name string) {
+				figure := p.figure(name, s.name)
+				row.Cells = append(row.Cells, chart.Cell{Value: figure.average(), Label: figure.shownAverage()})
+				cells = append(cells, figure.shown())
 			}
-			ms := func(figure string) chart.Cell {
-				v := p.median(figure, s.name)
-				return chart.Cell{Value: v, Label: rounded(v) + " ms"}
+			addText := func(text string) {
+				row.Cells = append(row.Cells, chart.Cell{Value: math.NaN(), Label: text})
+				cells = append(cells, text)
 			}
-			row, last := chart.Row{Name: s.name, Colour: chart.Grey}, chart.Cell{Value: math.NaN()}
+			add(group.rate(far))
+			add(group.rate(many))
+			add(group.rate(hotFar))
+			add(group.worst(hotFar))
 			switch {
 			case i == 0:
 				row.Heading = group.heading
 				row.Colour = chart.Blue
-				last = ms(failoverTime)
+				add(failoverTime)
 			case i == 1:
 				row.Name, row.Colour = "with fast release", chart.Teal
-			case s == viaPostgres:
-				last.Label = "none"
-			default:
-				last = ms(failoverTime)
-			}
-			row.Cells = []chart.Cell{count(far), count(many), count(hotFar), ms(group.worst(hotFar)), last}
-			rows = append(rows, row)
-			cells := []string{row.Name, count(near).Label}
-			if i == 1 {
 				cells[0] = group.stile.name + ", " + row.Name // too long for the chart
+				addText("")
+			case s == viaPostgres:
+				addText("none")
+			default:
+				add(failoverTime)
 			}
-			for _, c := range row.Cells {
-				cells = append(cells, c.Label)
-			}
+			rows = append(rows, row)
 			table += tableRow(cells...)
 		}
 	}
@@ -159,7 +159,7 @@ func (p *page) ratiosOf(release way, heading string) string {
 			text := ""
 			if i := slices.IndexFunc(c.cells, func(in cell) bool { return slices.Contains(choices, in.situation) }); i >= 0 {
 				name := c.ratio(c.cells[i].situation, c.rival)
-				text = rounded(p.median(name, release.name))
+				text = p.figure(name, release.name).shown()
 			}
 			cells = append(cells, text)
 		}
@@ -178,7 +178,7 @@ func (p *page) about() string {
 		doubts = union(doubts, t.Doubts)
 		for _, row := range t.Figures {
 			if row.Name == relayFigure {
-				trips = append(trips, row.Median)
+				trips = append(trips, row.average())
 			}
 		}
 	}

@@ -115,15 +115,30 @@ func cutUnit(name string) (label, unit string) {
 	return name, ""
 }
 
+// shown returns the average with its unit, and the range of the rounds if they differ.
 func (r *Row) shown() string {
-	_, unit := cutUnit(r.Name)
-	switch {
-	case len(r.Rounds) == 0:
+	if len(r.Rounds) == 0 {
 		return "not measured"
-	case r.Median == stillHeld:
+	}
+	least := shownValue(slices.Min(r.Rounds), "")
+	most := shownValue(slices.Max(r.Rounds), "")
+	if least == most {
+		return r.shownAverage()
+	}
+	return r.shownAverage() + " (" + least + "–" + most + ")"
+}
+
+func (r *Row) shownAverage() string {
+	_, unit := cutUnit(r.Name)
+	return shownValue(r.average(), unit)
+}
+
+func shownValue(value float64, unit string) string {
+	switch value {
+	case stillHeld:
 		return "still held"
-	case r.Median == 0:
+	case 0:
 		return "0" + unit
 	}
-	return rounded(r.Median) + unit
+	return rounded(value) + unit
 }

@@ -44,7 +44,7 @@ func TestWriteBlock(t *testing.T) {
 	table.Doubts = []string{"a doubt"}
 	err = w.WriteBlock(file, table)
 	got, _ := os.ReadFile(file)
-	const block = "|  | near | far |\n|---|---|---|\n| pairs/s | 2,000 | not measured |\n| failures |  | 0 |\n" +
+	const block = "|  | near | far |\n|---|---|---|\n| pairs/s | 1,820 (1,000–3,000) | not measured |\n| failures |  | 0 |\n" +
 		"| wait | 12 ms | still held |\n\n**These figures don't count: a doubt.**\n"
 	if err != nil || string(got) != before+block+after {
 		t.Errorf("got %v and\n%s", err, got)

@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"encoding/xml"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,6 +47,13 @@ func TestRatiosAreTakenWithinRounds(t *testing.T) {
 		if got := rowOf(&table.Figures, "test", "sh, one caller, near: against rival", variant.name, Aim{}); !slices.Equal(got.Rounds, want) {
 			t.Errorf("%s: got %v, want %v", variant.name, got.Rounds, want)
 		}
+	}
+	p := &page{tables: []*Table{table}}
+	stile := p.figure("sh, one caller, near: pairs/s", stileAlone).average()
+	rival := p.figure("sh, one caller, near: pairs/s", "rival").average()
+	ratio := p.figure("sh, one caller, near: against rival", byDefault.name).average()
+	if p.missing != nil || math.Abs(stile/rival-ratio) > 1e-9 {
+		t.Errorf("the rates are %v and %v, but their ratio is %v (%v)", stile, rival, ratio, p.missing)
 	}
 	if !slices.Equal(table.Versions, []string{"sh 1", "rival 2"}) {
 		t.Error(table.Versions)

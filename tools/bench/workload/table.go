@@ -79,6 +79,25 @@ func (r *Row) add(value float64) {
 	r.Median = (r.Rounds[(n-1)/2] + r.Rounds[n/2]) / 2
 }
 
+// average is the geometric mean of the rounds. Unlike with medians, the average of two systems'
+// ratios is then the ratio of their averages. Rounds that are not all positive have no such mean,
+// and give their median.
+func (r *Row) average() float64 {
+	if len(r.Rounds) == 0 {
+		return math.NaN()
+	}
+	least := slices.Min(r.Rounds)
+	if least <= 0 {
+		return r.Median
+	}
+	// Relative to the least, so that equal rounds give exactly their value.
+	var logs float64
+	for _, value := range r.Rounds {
+		logs += math.Log(value / least)
+	}
+	return least * math.Exp(logs/float64(len(r.Rounds)))
+}
+
 func (t *Table) addSample(workload, name string, s *sample) {
 	add := func(variant string, value float64) {
 		if !math.IsNaN(value) {
@@ -99,7 +118,7 @@ func (t *Table) addMissing(what string) {
 	}
 }
 
-// Print writes the figures beside their aims, then the medians of all values.
+// Print writes the figures beside their aims, then the averages of all values.
 func (t *Table) Print(out io.Writer) {
 	w := tabwriter.NewWriter(out, 10, 0, 2, ' ', 0)
 	defer w.Flush()
@@ -109,7 +128,7 @@ func (t *Table) Print(out io.Writer) {
 	if len(t.Versions) > 0 {
 		fmt.Fprintln(w, strings.Join(t.Versions, ", "))
 	}
-	fmt.Fprintf(w, "Rounds: %d. Each line has the median, the range, and the aim for full size on a quiet machine.\n", t.Rounds)
+	fmt.Fprintf(w, "Rounds: %d. Each line has the geometric mean, the range, and the aim for full size on a quiet machine.\n", t.Rounds)
 	for i, row := range t.Figures {
 		if startsName(t.Figures, i) {
 			fmt.Fprintf(w, "\n%s: %s\n", row.Workload, row.Name)
@@ -119,13 +138,13 @@ func (t *Table) Print(out io.Writer) {
 			continue
 		}
 		fmt.Fprintf(w, "  %s\t%s\t%s..%s\t%s\n", row.Variant,
-			number(row.Median), number(slices.Min(row.Rounds)), number(slices.Max(row.Rounds)), row.Aim.judge(row.Median))
+			number(row.average()), number(slices.Min(row.Rounds)), number(slices.Max(row.Rounds)), row.Aim.judge(row.average()))
 	}
 	for i, row := range t.Values {
 		if startsName(t.Values, i) {
 			fmt.Fprintf(w, "\n%s: %s", row.Workload, row.Name)
 		}
-		fmt.Fprintf(w, "\t%s %s", row.Variant, number(row.Median))
+		fmt.Fprintf(w, "\t%s %s", row.Variant, number(row.average()))
 	}
 	fmt.Fprintln(w)
 	for _, what := range t.Missing {

@@ -32,12 +32,30 @@ func TestTable(t *testing.T) {
 	})
 	var out strings.Builder
 	table.Print(&out)
-	const want = "test: speed plain 2 1..9 ≥ 2 met nonces 2000 1000..9000 ≤ 1999 MISSED test: absent plain not measured"
+	const want = "test: speed plain 2.62 1..9 ≥ 2 met nonces 2621 1000..9000 ≤ 1999 MISSED test: absent plain not measured"
 	if !strings.HasSuffix(strings.Join(strings.Fields(out.String()), " "), want) {
 		t.Errorf("got\n%s\nwant %s", &out, want)
 	}
 	if _, err := json.Marshal(table); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestShownFigures(t *testing.T) {
+	for want, rounds := range map[string][]float64{
+		"4.0 ms (1.0–32)":             {32, 1, 2},
+		"7.0 ms":                      {7, 7.01},
+		"0 ms (0–3.0)":                {0, 3, 0},
+		"still held":                  {stillHeld, stillHeld},
+		"still held (still held–5.0)": {stillHeld, 5, stillHeld},
+	} {
+		row := &Row{Name: "wait, ms"}
+		for _, value := range rounds {
+			row.add(value)
+		}
+		if row.shown() != want {
+			t.Errorf("%v: got %q, want %q", rounds, row.shown(), want)
+		}
 	}
 }
 
