@@ -89,11 +89,13 @@ class Request:
         "token",
     )
 
-    def __init__(self, conn: Conn, op: bytes, key: bytes, owner: Owner | None, now: float) -> None:
-        self.conn, self.op, self.key, self.owner, self.sent = conn, op, key, owner, now
-        self.order = 0  # the sequence number on the connection
-        self.token = 0
-        self.nonce = b""
+    def __init__(
+        self, conn: Conn, op: bytes, key: bytes, owner: Owner | None, now: float, order: int, token: int, nonce: bytes
+    ) -> None:
+        self.conn, self.op, self.key = conn, op, key
+        self.owner, self.sent = owner, now
+        self.order = order  # the sequence number on the connection
+        self.token, self.nonce = token, nonce
         self.deadline = NEVER  # when the wait of an acquire ends
         self.latest = NEVER  # the latest deadline of this and all earlier acquires of the key
         self.chain: object = None  # shared by acquires of a key that were pending behind each other
@@ -120,7 +122,8 @@ class Conn:
         self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
-        self.queues: dict[tuple[bytes, bytes], deque[Request]] = {}
+        # Most queues have one request, for which a deque would allocate 760 bytes.
+        self.queues: dict[tuple[bytes, bytes], list[Request]] = {}
         self.unanswered: dict[int, Request] = {}  # by their order
         self._orders = itertools.count(1)
         self.answered_sent = 0.0  # the send time of the newest answered request
@@ -157,15 +160,11 @@ class Conn:
     def send(
         self, op: bytes, key: bytes, line: bytes, owner: Owner | None, now: float, token: int = 0, nonce: bytes = b""
     ) -> Request:
-        request = Request(self, op, key, owner, now)
-        request.order, request.token, request.nonce = next(self._orders), token, nonce
+        request = Request(self, op, key, owner, now, next(self._orders), token, nonce)
         if not self.unanswered:
             self._busy_since = now
         self.unanswered[request.order] = request
-        queue = self.queues.get((op, key))
-        if queue is None:
-            queue = self.queues[op, key] = deque()
-        queue.append(request)
+        self.queues.setdefault((op, key), []).append(request)
         if op != b"P":
             self.used = now
         if op != b"P" and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
@@ -257,11 +256,12 @@ class Conn:
         ):
             self.reset("the server sent an answer that belongs to another request", now)
             return
-        queue.popleft()
+        del queue[0]
         if not queue:
             del self.queues[request.op, request.key]
         del self.unanswered[request.order]
-        self.answered_sent = max(self.answered_sent, request.sent)
+        if request.sent > self.answered_sent:
+            self.answered_sent = request.sent
         if request is self._ping:
             self._ping = None  # even unknown-op shows that the server is alive
             return

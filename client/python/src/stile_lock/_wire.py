@@ -29,7 +29,8 @@ _KEY = re.compile(_BYTE + rb"{1,255}\Z")
 _NAME = re.compile(_BYTE + rb"{1,64}\Z")
 _NONCE = re.compile(rb"[A-Za-z0-9_-]{1,32}\Z")
 # An answer about a grant: op, key, token, the field that may be a lease, and later fields.
-_WITH_TOKEN = re.compile(rb"([AKRFW]) (%b{1,255}) ([1-9][0-9]{0,19})(?: (%b+))?((?: %b+)*)\Z" % (_BYTE, _BYTE, _BYTE))
+# An empty alternative is faster than ? or * after a group.
+_WITH_TOKEN = re.compile(rb"([AKRFW]) (%b{1,255}) ([1-9][0-9]{0,19})(?:| (%b+)(|(?: %b+)+))\Z" % (_BYTE, _BYTE, _BYTE))
 # The usual grant with its LF, for a caller that leaves all other lines to parse_answer: key, token and lease.
 match_grant = re.compile(rb"A ([^ ]+) ([1-9][0-9]{0,18}) ([0-9.]{1,13})\n").fullmatch
 _HOLDERS = re.compile(rb" ([1-9][0-9]{0,8})(?: =((?:[^ ~]|~[>-`]){1,255})(?: .+)?| [^=].*)?\Z")
@@ -94,12 +95,12 @@ def parse_ms(field: bytes) -> int | None:
 def acquire(key: bytes, wait_ms: int, lease_ms: int, nonce: bytes, share: int = 1, value: bytes = b"") -> bytes:
     """nonce is empty for a server without the profile "resume". share is how many may hold the key; 0: any number."""
     wait = b"-1" if wait_ms == NO_QUEUE else format_ms(wait_ms)
-    line = b"A %b %b %b" % (key, wait, format_ms(lease_ms))
-    if nonce:
-        line += b" " + nonce
+    options = b" " + nonce if nonce else b""
     if share != 1:
-        line += b" /%d" % share
-    return line + (b" =%b\n" % escape(value) if value else b"\n")
+        options += b" /%d" % share
+    if value:
+        options += b" =" + escape(value)
+    return b"A %b %b %b%b\n" % (key, wait, format_ms(lease_ms), options)
 
 
 def escape(value: bytes) -> bytes:
@@ -164,36 +165,20 @@ class Lines:
 class Answer:
     """One line from a server. Fields that its op does not have keep their defaults."""
 
-    __slots__ = (
-        "address",
-        "code",
-        "holders",
-        "key",
-        "lease_ms",
-        "line",
-        "nonce",
-        "op",
-        "profiles",
-        "request",
-        "text",
-        "token",
-        "value",
-    )
+    holders = 0
+    value = b""
+    nonce = b""
+    address = b""
+    code = ""
+    text = ""
+    line = b""  # of T and W, whose further fields may describe the holder
 
-    def __init__(self, op: bytes, request: bytes, key: bytes) -> None:
+    def __init__(self, op: bytes, request: bytes, key: bytes, token: int = 0, lease_ms: int = 0) -> None:
         self.op = op
         self.request = request  # the op that it answers; b"?" if the server could not tell
         self.key = key  # b"?" if the server could not tell
-        self.token = 0
-        self.lease_ms = 0
-        self.holders = 0
-        self.value = b""
-        self.nonce = b""
-        self.address = b""
+        self.token, self.lease_ms = token, lease_ms
         self.profiles: list[bytes] = []
-        self.code = ""
-        self.text = ""
-        self.line = b""  # of T and W, whose further fields may describe the holder
 
 
 def _is_op(field: bytes) -> bool:
@@ -207,8 +192,7 @@ def parse_answer(line: bytes) -> Answer | None:
         lease_ms = 0 if op == b"R" else parse_ms(lease)
         if lease_ms is None or key == b"?":
             return None
-        answer = Answer(op, op, key)
-        answer.token, answer.lease_ms = int(token), lease_ms
+        answer = Answer(op, op, key, int(token), lease_ms)
         if op == b"W":
             if not (match := _HOLDERS.match(rest)):
                 return None
