@@ -144,3 +144,12 @@ def test_generators_that_lose_their_locks_share_one_search(stile_node: str, monk
     searches: list[None] = []
     asyncio.run(main())
     assert len(searches) == 1
+
+
+def test_an_acquire_keeps_few_attributes_outside_of_its_slots() -> None:
+    """With more than 30, CPython gives each acquire a dict of 1.5 KB."""
+    world = World("a:1")
+    call = world.acquire()
+    world.ends(call, 1)
+    assert call.grant
+    assert len(vars(call)) < 20

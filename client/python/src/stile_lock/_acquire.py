@@ -53,6 +53,33 @@ class Acquire(Routed):
     connection or for an earlier call of its key, a second try decides (`_second_try`), or it is done.
     """
 
+    # Slots, for the same reason as in Routed.
+    __slots__ = (
+        "_asked",
+        "_began",
+        "_dangling",
+        "_deadline",
+        "_has_asked",
+        "_known",
+        "_leads",
+        "_left",
+        "_limit",
+        "_line",
+        "_moved_from",
+        "_nonce",
+        "_on_lost",
+        "_place",
+        "_restarts",
+        "_roams",
+        "_unconfirmed",
+        "_value",
+        "grant",
+        "lease_ms",
+        "renews",
+        "share",
+        "wait_ms",
+    )
+
     machine: AcquireHost
     verb = "acquire"
     moves_cursor = True
@@ -85,7 +112,7 @@ class Acquire(Routed):
         """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
         default; a share of 0 allows any number of holders.
         """
-        super().__init__(machine, key, needs_of(share, value), notify)
+        Routed.__init__(self, machine, key, needs_of(share, value), notify)
         self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
         self.share, self._leads, self._value = share, leads, value
         self.grant: Grant | None = None
@@ -164,7 +191,7 @@ class Acquire(Routed):
         elif place.before and place.before.request:
             self._follow(place.before.request.conn, now)
         elif not (self.key in self.machine.releasing and self._follows_release(now)):
-            super().route(now)
+            Routed.route(self, now)
 
     def _follows_release(self, now: float) -> bool:
         """On another connection the acquire could overtake the release, and find the key held."""
@@ -230,7 +257,7 @@ class Acquire(Routed):
 
     def _shuns(self, conn: Conn) -> bool:
         """The server that has the call in its queue is still there. A new nonce would cost the call its place."""
-        return conn.address == self._left and self._rank(conn) == CLASHES
+        return self._left is not None and conn.address == self._left and self._rank(conn) == CLASHES
 
     def _rank(self, conn: Conn) -> int:
         last = conn.last_acquire(self.key)
@@ -244,7 +271,8 @@ class Acquire(Routed):
 
     def _may_follow(self, conn: Conn, rank: int) -> bool:
         """Also excludes a connection that would need a new nonce while a silent server may still grant the old one."""
-        rank = max(rank, DELAYS if self._asked else 0)
+        if self._asked:
+            rank = max(rank, DELAYS)
         return self._supports(conn) and (rank == 0 or self._rank(conn) >= rank)
 
     def _clashes(self, last: Request) -> bool:
@@ -415,8 +443,8 @@ class Acquire(Routed):
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
                 grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
-        # The lease began after the last answered request was sent (SPEC.md 13.11).
-        grant.set_lease(max(request.sent, conn.answered_sent if not self.tries_once else 0.0), grant.lease)
+        # The lease began after the last answered request was sent, which may be this request (SPEC.md 13.11).
+        grant.set_lease(request.sent if self.tries_once else conn.answered_sent, grant.lease)
         left = grant.expires - now
         short = 2 * left < grant.lease or (self._known and 2 * left < self.lease_ms / 1000)
         if left > 0 and not (short and conn.keeps):

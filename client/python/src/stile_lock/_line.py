@@ -8,6 +8,8 @@ from collections.abc import Callable
 from . import _wire as wire
 from ._conn import Conn, Owner, Request
 
+_NO_BARRIERS: frozenset[Conn] = frozenset()  # shared, since most lines never send a barrier
+
 
 class Place:
     """One call in a line."""
@@ -37,7 +39,7 @@ class Line(Owner):
         self._idle: list[Place] = []
         # The requests that are not known to have reached the queue, with their sequence numbers, oldest call first.
         self._unproven: dict[Conn, dict[Place, int]] = {}
-        self._barriers: set[Conn] = set()
+        self._barriers = _NO_BARRIERS
         self._advancing = False
 
     def join(self, route: Callable[[float], None]) -> Place:
@@ -67,7 +69,7 @@ class Line(Owner):
         if not place.idle:
             place.idle = True
             heapq.heappush(self._idle, place)
-        return self._oldest_idle() is place
+        return place is self.first or self._oldest_idle() is place
 
     def sent(self, place: Place, request: Request, now: float) -> None:
         self._withdraw(place)
@@ -77,7 +79,8 @@ class Line(Owner):
         places[place] = request.order
         if not in_order:
             self._unproven[request.conn] = dict(sorted(places.items(), key=lambda entry: entry[0].number))
-        self.advance(now)
+        if place is not self.first or place.after:  # otherwise no other call can be parked
+            self.advance(now)
 
     def _withdraw(self, place: Place) -> None:
         request, place.request = place.request, None
@@ -106,13 +109,13 @@ class Line(Owner):
         behind = [c for c, places in self._unproven.items() if c is not conn and next(iter(places)) < place]
         for other in behind:
             if other not in self._barriers and other.usable and other.resumes and other is not place.refused_at:
-                self._barriers.add(other)
+                self._barriers |= {other}
                 nonce = self._nonce()
                 other.send(b"C", self._key, wire.cancel(self._key, nonce), self, now, nonce=nonce)
         return not behind
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
-        self._barriers.discard(request.conn)
+        self._barriers -= {request.conn}
         if answer.op == b"C":
             places = self._unproven.pop(request.conn, {})
             if later := {place: order for place, order in places.items() if order > request.order}:
@@ -122,4 +125,4 @@ class Line(Owner):
         self.advance(now)
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
-        self._barriers.discard(request.conn)
+        self._barriers -= {request.conn}

@@ -14,6 +14,8 @@ from ._further import Annex
 MAX_UNLISTED = 16
 FORWARD_ADVICE = "If clients can't reach each node directly, connect them to stiled --listen-forward"
 
+_NONE_FAILED: frozenset[Address] = frozenset()  # shared, since the first connection serves most requests
+
 
 class Redirect(NamedTuple):
     sender: str
@@ -73,6 +75,7 @@ class Pool:
         for place, endpoint in enumerate(self.endpoints):
             if endpoint.conn is conn:
                 self.cursor = (place + 1) % len(self.endpoints)
+                return
 
     def annex(self, conn: Conn) -> Annex:
         """The further connections to the address of conn."""
@@ -143,11 +146,11 @@ class Turns:
     def __init__(self, pool: Pool, needs: bytes = b"") -> None:
         """needs is a profile that the server must have."""
         self._pool, self._needs = pool, needs
-        self._failed: set[Address] = set()
+        self._failed = _NONE_FAILED
         self.target: Endpoint | None = None  # where a redirect leads
 
     def failed(self, conn: Conn) -> None:
-        self._failed.add(conn.address)
+        self._failed |= {conn.address}
 
     def redirected(self, conn: Conn, address: bytes, now: float) -> None:
         self.failed(conn)
@@ -164,7 +167,7 @@ class Turns:
         conns = [c for c in (target, origin, *(c for _, c in self._pool.rotation())) if c and self.suits(c)]
         conn = next((c for c in conns if c.address not in self._failed), None)
         if conn is None:
-            self._failed.clear()
+            self._failed = _NONE_FAILED
             for endpoint in self._pool.endpoints:
                 if endpoint.conn is None:
                     endpoint.demand(now)

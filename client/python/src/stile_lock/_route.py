@@ -37,6 +37,26 @@ class RouteHost(CallHost, Protocol):
 class Routed(Call):
     """A call that asks one connection after the other, in rounds, until a server serves it."""
 
+    # With more than 30 attributes outside of slots, CPython builds a large dict for each acquire.
+    __slots__ = (
+        "_again",
+        "_again_at",
+        "_crowded",
+        "_has_waited",
+        "_lost",
+        "_needs",
+        "_queue",
+        "_reasons",
+        "_refused",
+        "_request",
+        "_round_dials",
+        "_rounds",
+        "_target",
+        "_tried",
+        "_unserved_since",
+        "key",
+    )
+
     machine: RouteHost
     verb = ""
     moves_cursor = False
@@ -45,7 +65,7 @@ class Routed(Call):
         self, machine: RouteHost, key: bytes, needs: frozenset[bytes], notify: Callable[[], None] | None
     ) -> None:
         """needs are the profiles that the server must have."""
-        super().__init__(machine, notify)
+        Call.__init__(self, machine, notify)  # every lock passes here, and super() is slow in Python 3.11
         self.key, self._needs = key, needs
         self._request: Request | None = None
         self._queue: Queue | None = None  # where it waits for a connection
