@@ -56,9 +56,10 @@ class Ear:
 
 def ask(driver: Driver, attempt: Attempt) -> asyncio.Future[bool] | None:
     """Sends the request directly if it can. Returns the future of its answer, if there is one to wait for."""
-    loan, loop = driver.loan, asyncio.get_running_loop()
+    loan = driver.loan
     if loan is None:
         return None
+    loop = asyncio.get_running_loop()
     ear = loan.listener or listen(driver, loan, loop)
     if not (isinstance(ear, Ear) and ear.loop is loop and loan.send(attempt)):
         return None

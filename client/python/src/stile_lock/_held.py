@@ -121,11 +121,19 @@ class Grant:
         """Sets the timer for the next renewal, or for the end of the lease."""
         timers = self.machine.timers
         timers.cancel(self._timer)
-        if self.held:
-            due = self._notice() if self.on_lost else self.expires
-            if self.renews and not self.keeps:
-                due = min(due, max(self._begins + self._length / 3, self._pause_until))
-            self._timer = timers.at(min(due, self._hold_until), self._on_timer)
+        if not self.held:
+            return
+        # Every lock passes here, and min() and max() cost several times as much as a comparison.
+        due = self._notice() if self.on_lost else self.expires
+        if self.renews and not self.keeps:
+            renewal = self._begins + self._length / 3
+            if renewal < self._pause_until:
+                renewal = self._pause_until
+            if renewal < due:
+                due = renewal
+        if self._hold_until < due:
+            due = self._hold_until
+        self._timer = timers.at(due, self._on_timer)
 
     def _notice(self) -> float:
         """When the holder is told that the lock is lost, unless it is renewed before."""
@@ -321,7 +329,7 @@ class Delivery(Call):
         nonce: bytes,
         origin: Conn | None,
     ) -> None:
-        super().__init__(machine, None)
+        Call.__init__(self, machine, None)
         self._op, self._key, self._token, self._nonce, self._origin = op, key, token, nonce, origin
         self._line = wire.release(key, token) if op == b"R" else wire.cancel(key, nonce)
         self.expires = 0.0  # the end of the lease, if the caller had the lock
@@ -362,7 +370,7 @@ class Delivery(Call):
         tenure = self.grant and self.grant.tenure
         if tenure and error and not self.done and (self.left or isinstance(error, LeaseLost)):
             self.machine.callbacks.append(functools.partial(tenure.lost, error))
-        if not super().end(error):
+        if not Call.end(self, error):
             return False
         self.machine.timers.cancel(self._timer)
         if self in self.machine.deliveries:
@@ -435,8 +443,10 @@ class Delivery(Call):
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         if not self.done:
-            judge = self._judge_record if request.op == b"F" else self._judge
-            judge(request, answer, now)
+            if request.op == b"F":
+                self._judge_record(request, answer, now)
+            else:
+                self._judge(request, answer, now)
         self._copy_ended(request)
         if line := self.machine.lines.get(self._key):
             line.advance(now)  # an acquire may have waited for this answer

@@ -191,8 +191,11 @@ class Releasing(Attempt):
         return self.line
 
     def start(self, machine: Machine, now: float) -> None:
-        self.calls = deliveries = [grant.delivery() for grant in self.grants]
-        for grant, delivery in zip(self.grants, deliveries, strict=True):
+        deliveries: list[Delivery] = []
+        self.calls = deliveries
+        for grant in self.grants:
+            delivery = grant.delivery()
+            deliveries.append(delivery)
             delivery.fast, delivery.left = self.fast, self.left
             delivery.hurried = self.fast or self.left
             grant.release(delivery, now)

@@ -31,6 +31,8 @@ class _Event(asyncio.Event):
 class Loss:
     """Sets the events of a lock, and cancels the block that runs under it."""
 
+    __slots__ = ("_cancelling", "_events", "_generator", "_loop", "_task", "also", "cancelled", "lost")
+
     def __init__(self) -> None:
         self.lost = False
         self._events: dict[asyncio.AbstractEventLoop | None, _Event] = {}
