@@ -67,7 +67,7 @@ export class Lock implements AsyncDisposable {
 		renew: boolean,
 		leads: boolean,
 		maxHoldMs?: number,
-		isForBlock = false,
+		isForBlock?: boolean,
 	) {
 		this.#driver = driver;
 		this.#grant = grant;
