@@ -101,7 +101,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	) {
 		super(machine, notify);
 		this.order = machine.orders.get(key) ?? new Order(key);
-		this.turn = new Timer(this.order.unsent, (now) => this.step(now));
+		this.turn = new Timer(this.order.unsent, this.step.bind(this));
 	}
 
 	get triesOnce(): boolean {

@@ -125,7 +125,7 @@ export class Grant {
 		readonly token: string,
 		public leaseMs: number,
 	) {
-		this.timer = new Timer(machine.leases, (now) => this.onTimer(now));
+		this.timer = new Timer(machine.leases, this.onTimer.bind(this));
 		this.troubles = machine.troubles;
 		machine.grants.set(token, this);
 	}
@@ -456,7 +456,7 @@ export class Delivery extends Call implements Owner {
 	protected last: Conn | undefined;
 	private turns = new Turns(this.machine.pool);
 	private needsConnection = false; // resend as soon as a connection is live
-	private readonly timer = new Timer(this.machine.timers, (now) => this.onTimer(now));
+	private readonly timer = new Timer(this.machine.timers, this.onTimer.bind(this));
 
 	/** proof is the token of a release, and the nonce of a cancel. */
 	constructor(

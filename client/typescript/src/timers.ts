@@ -1,4 +1,4 @@
-/** A timer that can be set repeatedly. */
+/** A timer that can be set repeatedly. Those of every lock run a bound method, which is half the size of a closure. */
 export class Timer {
 	at = Number.POSITIVE_INFINITY;
 	order = 0;
