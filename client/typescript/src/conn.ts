@@ -15,6 +15,8 @@ export const MAX_WAITING = 900;
 const MAX_WITH_RELEASES = 1000;
 const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
 
+const NO_REQUESTS: readonly Request[] = [];
+
 export type Level = "debug" | "info" | "warn";
 
 /** What a connection needs of the machine. */
@@ -270,7 +272,7 @@ export class Conn {
 
 	/** The unanswered acquires of a key, the oldest first. */
 	acquires(key: string): readonly Request[] {
-		return this.queuesOf("A").get(key) ?? [];
+		return this.queuesOf("A").get(key) ?? NO_REQUESTS;
 	}
 
 	received(data: string, now: number): void {

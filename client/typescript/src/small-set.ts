@@ -1,7 +1,9 @@
+const NONE: readonly never[] = [];
+
 /** A set for a few objects. Each acquire has three sets, and a Set allocates a hash table even while it is empty. */
 export class SmallSet<T extends object> {
 	/** In the order of insertion. A change replaces the array, so it does not disturb a loop over the items. */
-	items: readonly T[] = [];
+	items: readonly T[] = NONE;
 
 	get size(): number {
 		return this.items.length;
@@ -27,6 +29,6 @@ export class SmallSet<T extends object> {
 	}
 
 	clear(): void {
-		this.items = [];
+		this.items = NONE;
 	}
 }

@@ -27,6 +27,7 @@ const WITH_TOKEN = new RegExp(`^([AKFR]) (${BYTE}{1,255}) (${TOKEN})(?: (${SECON
 const HOLDER = new RegExp(`^W (${BYTE}{1,255}) (${TOKEN}) (${SECONDS}) ([1-9][0-9]{0,8})(?: (=${BYTE}*))?(?: ${BYTE}+)*$`);
 const VALUE = /^=(?:[^~]|~[>-`]){1,255}$/;
 const PORT = /^(?:0|[1-9][0-9]{0,4})$/;
+const NO_PROFILES: readonly string[] = [];
 const MAX_TOKEN = "18446744073709551615";
 
 /** The codes that say that a request changed nothing. Any other, also an unknown one, may have had an effect. */
@@ -136,7 +137,7 @@ export class Answer {
 	value = "";
 	nonce = "";
 	address = "";
-	profiles: string[] = [];
+	profiles = NO_PROFILES;
 	code = "";
 	text = "";
 	/** Of T and W, whose further fields may describe the holder. */
