@@ -15,7 +15,7 @@ use tokio::time::{Instant, Sleep};
 use crate::Event;
 use crate::machine::{ConnId, Effect, Machine, Stage};
 use crate::queue::run_foreign;
-use crate::shared::{Shared, State};
+use crate::shared::{Shared, State, Unwritten};
 use crate::transport::{Dial, Dialling, Preparing, Stream};
 
 const READ_BUFFER: usize = 16 * 1024;
@@ -103,6 +103,8 @@ pub(crate) struct Driver {
     buffer: Vec<u8>,
     effects: Vec<Effect>,
     events: Vec<Event>,
+    /// The fast releases whose bytes the links have got.
+    unwritten: Vec<Unwritten>,
     /// The callers whose calls have ended. Whoever polls the driver wakes them.
     pub to_wake: Vec<Waker>,
 }
@@ -117,6 +119,7 @@ impl Driver {
             buffer: vec![0; READ_BUFFER],
             effects: Vec::new(),
             events: Vec::new(),
+            unwritten: Vec::new(),
             to_wake: Vec::new(),
         }
     }
@@ -182,7 +185,8 @@ impl Driver {
             timer.as_mut().reset(Instant::from_std(shared.epoch + due));
         }
         self.apply_effects(cx);
-        self.poll_writes(cx);
+        let is_written = self.poll_writes(cx);
+        self.end_fast_releases(is_written);
         if stage == Stage::Closed {
             _ = shared.closed.set(());
         }
@@ -225,19 +229,40 @@ impl Driver {
         }
     }
 
-    fn poll_writes(&mut self, cx: &mut Context<'_>) {
-        for link in self.shared.links().iter_mut() {
+    /// Returns whether the kernel has taken all output of the links.
+    fn poll_writes(&mut self, cx: &mut Context<'_>) -> bool {
+        let mut links = self.shared.links();
+        for link in links.iter_mut() {
             if let Poll::Ready(Err(error)) = link.poll_write(cx) {
                 self.shared.lock_now().machine.disconnected(link.id, &error.to_string());
                 cx.waker().wake_by_ref();
             }
         }
+        links.iter().all(|link| link.is_flushed)
     }
 
-    fn take_outputs(&mut self, links: &mut [Link], State { machine, callers, .. }: &mut State) {
-        Link::fill(links, machine);
-        self.effects.append(&mut machine.effects);
-        self.events.append(&mut machine.events);
+    /// Behind a full socket, the callers of fast releases wait for their answers instead.
+    fn end_fast_releases(&mut self, is_written: bool) {
+        if !is_written || self.unwritten.is_empty() {
+            return self.unwritten.clear();
+        }
+        let shared = Arc::clone(&self.shared);
+        let mut state = shared.lock();
+        for Unwritten { call, troubles } in self.unwritten.drain(..) {
+            state.machine.written(call, troubles);
+        }
+        self.take_callers(&mut state);
+    }
+
+    fn take_outputs(&mut self, links: &mut [Link], state: &mut State) {
+        Link::fill(links, &mut state.machine);
+        self.unwritten.append(&mut state.unwritten);
+        self.effects.append(&mut state.machine.effects);
+        self.events.append(&mut state.machine.events);
+        self.take_callers(state);
+    }
+
+    fn take_callers(&mut self, State { machine, callers, .. }: &mut State) {
         self.to_wake.extend(machine.finished.drain(..).filter_map(|call| callers.remove(&call)));
     }
 

@@ -185,7 +185,7 @@ impl Lock {
     /// Those of [`lost`](Self::lost) if the lock is lost already.
     pub fn detach(&self) -> Result<(String, u64)> {
         // The release of a claim is written at once, because the process may exit next.
-        self.client.shared().last_input(|machine| machine.detach(self.id)).0?;
+        self.client.shared().last_input(|machine| machine.detach(self.id))?;
         self.untie();
         Ok((self.key().into(), self.token))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::machine::{Id, Machine};
-use crate::shared::Call;
+use crate::shared::{Call, OwnWrite, Unwritten};
 use crate::{Error, ErrorKind, Lock, Result};
 
 /// How long finished work waits for the confirmation of its release.
@@ -25,11 +25,15 @@ pub(crate) fn start(locks: &mut [Lock], wait: Duration) -> Vec<Call> {
     calls.into_iter().map(|call| shared.adopt(call)).collect()
 }
 
-/// Starts and writes the releases. Returns no calls if `may_go` holds for all locks and the kernel
-/// has the releases.
-fn start_fast(locks: &mut [Lock], may_go: fn(&mut Machine, Id) -> bool) -> Vec<Call> {
+/// Starts the releases. If `may_go` holds for all locks, the calls end when the kernel has the
+/// releases. If it has them already, there are no calls.
+fn start_fast(
+    locks: &mut [Lock],
+    own_write: OwnWrite,
+    may_go: fn(&mut Machine, Id) -> bool,
+) -> Vec<Call> {
     let shared = Arc::clone(locks[0].client.shared());
-    let ((calls, is_sent, troubles), is_written) = shared.last_input(|machine| {
+    let ((calls, is_sent, troubles), is_written) = shared.apply(own_write, |machine| {
         let may_go = locks.iter().all(|lock| may_go(machine, lock.id));
         let calls = register(locks, RELEASE_WAIT, machine);
         // This is settled before an answer can come, so that a quick `not-held` is logged, too.
@@ -40,6 +44,15 @@ fn start_fast(locks: &mut [Lock], may_go: fn(&mut Machine, Id) -> bool) -> Vec<C
     if is_sent && is_written && state.machine.troubles == troubles {
         calls.into_iter().for_each(|call| state.machine.forget(call));
         return Vec::new();
+    }
+    if is_sent {
+        state.unwritten.extend(calls.iter().map(|&call| Unwritten { call, troubles }));
+    }
+    // The driver may have written the releases since the input, and gone to sleep.
+    let driver = state.driver.take_if(|_| is_sent);
+    drop(state);
+    if let Some(driver) = driver {
+        driver.wake();
     }
     calls.into_iter().map(|call| shared.adopt(call)).collect()
 }
@@ -64,7 +77,7 @@ pub(crate) async fn end_block<T, E: From<Error>>(
     if !locks[0].client.shared().fast_release {
         return release_after(result, locks).await;
     }
-    let calls = start_fast(locks, Machine::may_skip_answer);
+    let calls = start_fast(locks, OwnWrite::FastRelease, Machine::may_skip_answer);
     wait_briefly(result, &locks[0], calls).await
 }
 
@@ -109,7 +122,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
         && let Some(turns) = lock.client.turns()
         && crate::turns::may_run_driver()
     {
-        let calls = start_fast(locks, |_, _| true);
+        let calls = start_fast(locks, OwnWrite::Always, |_, _| true);
         if !calls.is_empty() {
             // The machine logs failures.
             let wait = wait_briefly(Result::<()>::Ok(()), &locks[0], calls);

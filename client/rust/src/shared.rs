@@ -42,8 +42,30 @@ pub(crate) struct State {
     pub driver_due: Time,
     /// How many more requests their callers write. The driver writes the others, several at a time.
     pub own_writes: u8,
+    /// The driver runs on the program's runtime, and not on a thread of its own.
+    pub driver_is_task: bool,
+    /// The fast releases whose callers wait for the driver's next write.
+    pub unwritten: Vec<Unwritten>,
     /// The process in which the driver runs.
     pub pid: u32,
+}
+
+/// A fast release that is in the machine's output, or further on its way.
+pub(crate) struct Unwritten {
+    pub call: Id,
+    /// [`Machine::troubles`] when the release began.
+    pub troubles: u64,
+}
+
+/// When a caller writes its requests itself, instead of leaving them to the driver's next batch.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum OwnWrite {
+    /// If one of [`State::own_writes`] is left, which the write uses up.
+    Counted,
+    /// Likewise, but none is used up, so that a lone caller ends nested blocks without the driver.
+    /// It also writes if the driver is a task, because the program can stall or end that task.
+    FastRelease,
+    Always,
 }
 
 impl Shared {
@@ -61,6 +83,8 @@ impl Shared {
             driver: None,
             driver_due: Time::ZERO,
             own_writes: 0,
+            driver_is_task: false,
+            unwritten: Vec::new(),
             pid: process::id(),
         });
         Arc::new(Self {
@@ -106,15 +130,13 @@ impl Shared {
 
     /// Gives the machine an input, and wakes the driver if that gives it work.
     pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
-        self.apply(false, input).0
+        self.apply(OwnWrite::Counted, input).0
     }
 
     /// Gives the machine an input, and writes the releases or cancels on this thread. The process
     /// may exit next, and the driver's runtime may be gone already.
-    ///
-    /// Also returns whether the kernel has taken all output.
-    pub fn last_input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> (T, bool) {
-        self.apply(true, input)
+    pub fn last_input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
+        self.apply(OwnWrite::Always, input).0
     }
 
     /// Writes the release of a lost lock. Its caller awaits no answer, and may exit next.
@@ -122,10 +144,20 @@ impl Shared {
         self.last_input(|_| ());
     }
 
-    fn apply<T>(&self, must_write: bool, input: impl FnOnce(&mut Machine) -> T) -> (T, bool) {
+    /// Gives the machine an input. Also returns whether the kernel has taken all output.
+    pub fn apply<T>(
+        &self,
+        own_write: OwnWrite,
+        input: impl FnOnce(&mut Machine) -> T,
+    ) -> (T, bool) {
         let process = process::id();
         let mut state = self.lock_now();
-        let State { machine, callers, driver, driver_due, own_writes, pid } = &mut *state;
+        let may_write = match own_write {
+            OwnWrite::Counted => state.own_writes > 0,
+            OwnWrite::FastRelease => state.own_writes > 0 || state.driver_is_task,
+            OwnWrite::Always => true,
+        };
+        let State { machine, callers, driver, driver_due, own_writes, pid, .. } = &mut *state;
         if *pid != process {
             // No driver would end a call here, and the connections are the parent's (SPEC.md 9.8).
             machine.forked();
@@ -138,8 +170,10 @@ impl Shared {
         // A caller that has not polled yet finds its result without the driver.
         machine.finished.extract_if(finished.., |call| !callers.contains_key(call)).for_each(drop);
         let has_output = machine.has_output();
-        let writes = has_output && (must_write || *own_writes > 0);
-        *own_writes = own_writes.saturating_sub(writes.into());
+        let writes = has_output && may_write;
+        if writes && own_write != OwnWrite::FastRelease {
+            *own_writes = own_writes.saturating_sub(1);
+        }
         // Tokio queues a woken task on the current worker, where blocking work would hold it up.
         let driver = driver.take_if(|_| {
             (has_output && !writes) || machine.has_work() || machine.next_deadline() < *driver_due

@@ -353,6 +353,14 @@ impl Machine {
         self.deliveries.get_mut(&call).map_or(!is_closed, Delivery::let_go)
     }
 
+    /// Ends the call of a fast release that the kernel has taken. After any trouble since its start,
+    /// the bytes may have been discarded instead, so the call waits for the answer (SPEC.md 13.24).
+    pub fn written(&mut self, call: Id, troubles: u64) {
+        if self.troubles == troubles {
+            self.finish(call, Ok(()));
+        }
+    }
+
     /// Returns how long an acquire retries while no server is active.
     pub fn retry_for(&self) -> Duration {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)

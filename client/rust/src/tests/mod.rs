@@ -1,5 +1,6 @@
 //! All but the vectors and the lifelines run the whole client on Tokio's paused clock, without sockets.
 
+mod batches;
 mod blocked;
 mod bursts;
 mod cancellation;
