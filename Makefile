@@ -201,7 +201,7 @@ client-rust: build
 	cd client/rust && unset MAKEFLAGS && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 
-# Into the manual, from the certificates of `make conformance clients`; and 10 minutes of measuring.
+# Into the manual, from the certificates of `make conformance clients`; and 25 minutes of measuring.
 clients-tables:
 	$(PYTHON) client/tables.py
 	$(MAKE) bench-peers
@@ -382,7 +382,7 @@ SPEED := python typescript java rust
 bench-page: WHOLE = --parts
 bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
 	$(VALKEY) && etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && \
-	  bin/stile-bench-compare --peers --valkey "$$valkey" --etcd "$$etcd/bin/etcd" \
+	  bin/stile-bench-compare --peers --rounds 10 --valkey "$$valkey" --etcd "$$etcd/bin/etcd" \
 	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md --page docs/internals/benchmarks.md \
 	  $(WHOLE) $(if $(BASELINE),--baseline '$(BASELINE)') $(PARTS) $(BENCH)
 
