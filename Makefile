@@ -201,7 +201,7 @@ client-rust: build
 	cd client/rust && unset MAKEFLAGS && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 
-# Into the manual, from the certificates of `make conformance clients`; and 25 minutes of measuring.
+# Into the manual, from the certificates of `make conformance clients`; and 20 minutes of measuring.
 clients-tables:
 	$(PYTHON) client/tables.py
 	$(MAKE) bench-peers
