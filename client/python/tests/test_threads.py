@@ -13,7 +13,7 @@ import sqlalchemy
 from sqlalchemy import orm
 
 import stile_lock as stile
-from stile_lock._runtime import start_thread
+from stile_lock._threads import start_thread
 from stile_lock.testing import Server
 
 

@@ -18,7 +18,8 @@ from collections.abc import Callable
 from . import _fork as fork
 from . import _hubs as hubs
 from ._interrupt import is_interrupt
-from ._runtime import Waiter, in_hub, in_own_thread, monotonic, start_thread_soon
+from ._runtime import Waiter, in_hub, monotonic
+from ._threads import in_own_thread, start_thread_soon
 
 WAIT = 1.0  # how long a caller waits for a queue, and how long one task may block until no caller waits
 

@@ -12,8 +12,9 @@ from typing import Any, Protocol
 
 from . import _fork as fork
 from ._address import Address
-from ._runtime import call_blocking, monotonic, start_helper
+from ._runtime import call_blocking, monotonic
 from ._settings import Settings
+from ._threads import start_helper
 from ._timers import Timers
 
 PREPARE_WITHIN = 30.0  # for a name lookup, and for the secret (SPEC.md 13.2)

@@ -29,9 +29,10 @@ from ._lifeline_socket import LifelineSocket, LifelineSockets
 from ._loan import TERM, Attempt, Loan
 from ._log import Log
 from ._machine import Machine
-from ._runtime import LONGEST_SLEEP, in_hub, in_own_thread, may_poll, monotonic, start_thread
+from ._runtime import LONGEST_SLEEP, in_hub, may_poll, monotonic
 from ._settings import Settings, default_name
 from ._task_waiter import TaskWaiter, wake
+from ._threads import in_own_thread, start_thread
 from ._timers import NEVER
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return

@@ -13,7 +13,8 @@ from collections.abc import Callable
 
 from ._background import BackgroundQueue
 from ._repeats import Repeats
-from ._runtime import in_own_thread, monotonic, running_loop
+from ._runtime import monotonic, running_loop
+from ._threads import in_own_thread
 
 MAX_LINES = 1000
 

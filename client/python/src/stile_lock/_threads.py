@@ -1,0 +1,60 @@
+"""The client's own threads, also where gevent or eventlet has replaced threads."""
+
+from __future__ import annotations
+
+import _thread
+import contextvars
+import functools
+import os
+import threading
+from collections.abc import Callable
+
+from . import _hubs as hubs
+from ._runtime import patched_gevent
+
+_own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
+
+
+def start_thread(run: Callable[[], None], name: str) -> None:
+    """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
+    if gevent := patched_gevent():
+        gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run,))
+    else:
+        thread = threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True)
+        contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
+
+
+def start_helper(run: Callable[[], None]) -> None:
+    """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
+    _thread.start_new_thread(_run_as_own, (run,))
+
+
+def start_thread_soon(run: Callable[[], None], name: str) -> None:
+    """Is start_thread without its wait. Unlike a helper, the thread leaves nothing in threading.enumerate()."""
+
+    def start() -> None:
+        try:
+            start_thread(run, name)
+        except RuntimeError:  # the process has too many threads
+            run()
+
+    if patched_gevent():
+        start_thread(functools.partial(hubs.run_thread, run), name)
+    else:
+        start_helper(start)
+
+
+def _run_as_own(run: Callable[[], None]) -> None:
+    ident = threading.get_ident()
+    _own_threads[ident] = os.getpid()
+    try:
+        run()
+    finally:
+        del _own_threads[ident]
+
+
+def in_own_thread() -> bool:
+    """Whether this is a thread of any client. The user's code runs there in hooks, log handlers and finalizers."""
+    ident = threading.get_ident()
+    return ident in _own_threads and _own_threads[ident] == os.getpid()
