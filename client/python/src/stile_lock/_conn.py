@@ -122,8 +122,7 @@ class Conn:
         self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
-        # Most queues have one request, for which a deque would allocate 760 bytes.
-        self.queues: dict[tuple[bytes, bytes], list[Request]] = {}
+        self.queues: dict[tuple[bytes, bytes], deque[Request]] = {}
         self.unanswered: dict[int, Request] = {}  # by their order
         self._orders = itertools.count(1)
         self.answered_sent = 0.0  # the send time of the newest answered request
@@ -164,7 +163,10 @@ class Conn:
         if not self.unanswered:
             self._busy_since = now
         self.unanswered[request.order] = request
-        self.queues.setdefault((op, key), []).append(request)
+        queue = self.queues.get((op, key))
+        if queue is None:
+            queue = self.queues[op, key] = deque()
+        queue.append(request)
         if op != b"P":
             self.used = now
         if op != b"P" and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
@@ -256,7 +258,7 @@ class Conn:
         ):
             self.reset("the server sent an answer that belongs to another request", now)
             return
-        del queue[0]
+        queue.popleft()
         if not queue:
             del self.queues[request.op, request.key]
         del self.unanswered[request.order]
