@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
+from pathlib import Path
 from typing import Any
 
 import pytest
 import sqlalchemy
 from sqlalchemy import orm
+from test_client import certificate
 from test_direct import until
 from test_lifeline import Tied
 from test_resume import CLAIM, RELEASE, detached, resume, resumed
@@ -267,3 +270,14 @@ def test_a_closed_client_keeps_nothing_without_an_outstanding_lock(stile_node: s
     assert not driver._lifeline_sockets.open
     with pytest.raises(stile.LeaseLost):
         lock.release()
+
+
+def test_the_end_of_a_tls_connection_is_no_malformed_answer(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    """The server's last record happens to contain a line break about once in 14 times."""
+    cert, key = certificate(tmp_path)
+    context = ssl.create_default_context(cafile=cert)
+    with Server(flags=[f"--tls-cert={cert}", f"--tls-key={key}"]) as server:
+        for _ in range(100):
+            with stile.Client(server.addresses, tls=context, retry_for=60) as locks:
+                locks.acquire("door").release()
+    assert "connection reset" not in caplog.text

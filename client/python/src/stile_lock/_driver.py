@@ -437,6 +437,8 @@ class Driver:
             if not data:
                 conn.fail("closed by the server", now)
                 break
+            if self.machine.closed:
+                break  # no call is left, and after its shutdown a TLS socket returns the bytes undecrypted
             conn.received(data, now)
             if not conn.secure:
                 break  # only TLS buffers bytes that the selector can't see
