@@ -154,6 +154,85 @@ def test_a_fork_waits_for_a_step_that_holds_a_mutex(tmp_path: Path, monkeypatch:
             locks.acquire("door", wait=20).release()
 
 
+GEVENT = "import gevent.monkey as m; m.patch_all()"
+EVENTLET = "import eventlet as m; m.monkey_patch()"
+
+# As with OpenSSL, the C library takes a mutex in a marked thread after Python has left that thread.
+ENDING_THREADS = """
+import ctypes, os, sys, threading, time
+just_before_fork = []
+os.register_at_fork(before=lambda: [step() for step in just_before_fork])  # runs after the client's own hook
+import stile_lock
+stile_lock._fork.WAIT = 600
+libc = ctypes.CDLL(None)
+mutex = (ctypes.c_long * 16)()
+taken_at = (ctypes.c_long * 2)()
+values = []
+for destructor, value in [
+    (libc.pthread_mutex_lock, mutex),
+    (libc.time, taken_at),
+    (libc.usleep, ctypes.c_void_p(300_000)),
+    (libc.pthread_mutex_unlock, mutex),
+]:
+    key = ctypes.c_uint()
+    assert libc.pthread_key_create(ctypes.byref(key), destructor) == 0
+    values.append((key, value))
+
+def mark(*arguments):
+    for key, value in values:
+        libc.pthread_setspecific(key, value)
+
+def await_mutex():
+    while not taken_at[0]:
+        time.sleep(0.001)
+
+def fork():
+    child = os.fork() or os._exit(libc.pthread_mutex_trylock(mutex))
+    assert os.waitpid(child, 0)[1] == 0, "the child has inherited the mutex"
+"""
+DIAL_ENDS = """
+sys.addaudithook(lambda event, arguments: event == "socket.connect" and mark())
+locks = stile_lock.Client(sys.argv[1])
+"""
+CLIENT_ENDS = """
+with stile_lock.Client(sys.argv[1], retry_for=60) as locks:
+    locks.acquire("fork-end").release()
+    locks._drive().post(mark)
+"""
+on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells whether a thread is gone")
+
+
+@on_linux
+@pytest.mark.parametrize(
+    ("patch", "end"), [("", DIAL_ENDS), ("", CLIENT_ENDS), (GEVENT, CLIENT_ENDS)], ids=["dial", "close", "gevent"]
+)
+def test_a_fork_waits_for_a_thread_that_ends(stile_node: str, patch: str, end: str) -> None:
+    run(patch + ENDING_THREADS + end + "await_mutex(); fork()", stile_node)
+
+
+@on_linux
+def test_no_thread_ends_during_a_fork() -> None:
+    program = """
+may_end = threading.Event()
+stile_lock._threads.start_helper(lambda: mark(may_end.wait()))
+just_before_fork += [may_end.set, lambda: time.sleep(0.1)]
+fork()
+await_mutex()
+"""
+    run(ENDING_THREADS + program, "")
+
+
+@on_linux
+@pytest.mark.parametrize("patch", [GEVENT, EVENTLET])
+def test_a_fork_does_not_wait_for_the_thread_of_an_ended_greenlet(stile_node: str, patch: str) -> None:
+    program = """
+locks = stile_lock.Client(sys.argv[1], retry_for=60)
+locks.acquire("fork-greenlet").release()
+fork()
+"""
+    run(patch + ENDING_THREADS + program, stile_node)
+
+
 def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._fork.WAIT", 30.0)
     monkeypatch.setattr("stile_lock._fork.POLL", 0.02)
@@ -254,9 +333,7 @@ with locks.lock("parent"):
     assert "Traceback" not in result.stderr
 
 
-@pytest.mark.parametrize(
-    "patch", ["import gevent.monkey as m; m.patch_all()", "import eventlet as m; m.monkey_patch()"]
-)
+@pytest.mark.parametrize("patch", [GEVENT, EVENTLET])
 def test_the_parent_keeps_its_client_under_green_threads(stile_node: str, patch: str) -> None:
     """Parent and child share the epoll instance of eventlet, so each is told of the other's descriptors."""
     program = """

@@ -9,8 +9,10 @@ All waits poll, because no mutex works between a thread and gevent's greenlets, 
 from __future__ import annotations
 
 import contextlib
+import os
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 
 from ._runtime import monotonic, sleep_in_place
@@ -20,11 +22,13 @@ POLL = 0.0002
 
 _forks: dict[int, float] = {}  # the threads that are about to fork, each with the time at which the others go on anyway
 _steps: dict[int, tuple[str, float]] = {}  # by thread: what it does, and until when a fork waits for that
+_ends: deque[tuple[int, float]] = deque(maxlen=256)  # the last threads to end: the native id, and the same limit
 
 
 @contextlib.contextmanager
-def not_during(what: str) -> Iterator[None]:
-    """Keeps a step of this thread and a fork apart."""
+def not_during(what: str, in_place: bool = False) -> Iterator[None]:
+    """Keeps a step of this thread and a fork apart. With in_place, the wait needs no hub of gevent."""
+    sleep = sleep_in_place if in_place else time.sleep
     me = threading.get_ident()
     try:
         while True:
@@ -33,10 +37,16 @@ def not_during(what: str) -> Iterator[None]:
                 break
             del _steps[me]
             while _is_near():
-                time.sleep(POLL)
+                sleep(POLL)
         yield
     finally:
         _steps.pop(me, None)
+
+
+def end_thread() -> None:
+    """Keeps the end of this thread and a fork apart. OpenSSL cleans up under its mutex after the last Python code."""
+    with not_during("the end of a thread", in_place=True):
+        _ends.append((threading.get_native_id(), monotonic() + WAIT))
 
 
 def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]], too_slow: Callable[[str], None]) -> None:
@@ -52,6 +62,9 @@ def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]], too_slow: Cal
             if monotonic() > until:
                 too_slow(what)
                 break
+            sleep_in_place(POLL)
+    for thread, until in _ends.copy():
+        while monotonic() < until and _runs_beside(thread):
             sleep_in_place(POLL)
 
     resting: list[None] = []
@@ -75,6 +88,11 @@ def end_in_parent() -> None:
 def end_in_child() -> None:
     _forks.clear()
     _steps.clear()
+
+
+def _runs_beside(native_id: int) -> bool:
+    """Whether that is another thread of this process. Only Linux tells."""
+    return native_id != threading.get_native_id() and os.access(f"/proc/self/task/{native_id}", os.F_OK)
 
 
 def _is_near() -> bool:

@@ -9,6 +9,7 @@ import os
 import threading
 from collections.abc import Callable
 
+from . import _fork as fork
 from . import _hubs as hubs
 from ._runtime import patched_gevent
 
@@ -19,15 +20,15 @@ def start_thread(run: Callable[[], None], name: str) -> None:
     """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
     if gevent := patched_gevent():
         gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
-        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run,))
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, threading.get_native_id()))
     else:
-        thread = threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True)
+        thread = threading.Thread(target=_run_as_own, args=(run, threading.get_native_id()), name=name, daemon=True)
         contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
 
 
 def start_helper(run: Callable[[], None]) -> None:
     """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
-    _thread.start_new_thread(_run_as_own, (run,))
+    _thread.start_new_thread(_run_as_own, (run, threading.get_native_id()))
 
 
 def start_thread_soon(run: Callable[[], None], name: str) -> None:
@@ -45,12 +46,14 @@ def start_thread_soon(run: Callable[[], None], name: str) -> None:
         start_helper(start)
 
 
-def _run_as_own(run: Callable[[], None]) -> None:
+def _run_as_own(run: Callable[[], None], starter: int) -> None:
     ident = threading.get_ident()
     _own_threads[ident] = os.getpid()
     try:
         run()
     finally:
+        if threading.get_native_id() != starter:  # a greenlet runs in the thread that has started it, which goes on
+            fork.end_thread()
         del _own_threads[ident]
 
 
