@@ -88,6 +88,22 @@ def test_each_loop_is_woken_once_despite_a_closed_loop_and_a_cancelled_task(stil
     assert loop.wake_ups == 1
 
 
+def test_a_callback_that_raises_takes_no_wake_up_from_an_earlier_task(stile_node: str, loop: SteppedLoop) -> None:
+    waiter, task = loop.waiting(None)
+
+    def interrupted() -> None:
+        raise KeyboardInterrupt
+
+    with stile.Client(stile_node) as locks:
+        driver, closed = locks._drive(), threading.Event()
+        driver.when_closed(closed.set)
+    assert closed.wait(60)
+    with pytest.raises(KeyboardInterrupt):  # a closed driver delivers in the caller's thread
+        driver.post(lambda machine, now: machine.callbacks.extend([waiter, interrupted]))
+    loop.step()
+    assert task.result()
+
+
 def test_the_end_of_a_call_does_not_overtake_a_loss(stile_node: str, loop: SteppedLoop) -> None:
     earlier, _ = loop.waiting(None)
     later, task = loop.waiting(None)
@@ -149,6 +165,41 @@ def test_no_wait_shares_a_timer_that_has_ended(loop: SteppedLoop, end: str) -> N
     _, task = loop.waiting(1001 - loop.now)
     loop.step(1)
     assert task.result() is False
+
+
+def test_no_wait_shares_an_expired_timer_whose_tasks_have_not_run_yet(loop: SteppedLoop) -> None:
+    async def wait_twice() -> bool:
+        await TaskWaiter().wait(1)
+        return await TaskWaiter().wait(0)
+
+    tasks = [loop.create_task(wait_twice()) for _ in range(2)]
+    loop.step()
+    loop.step(1)
+    assert [task.result() for task in tasks] == [False, False]
+
+
+def test_a_wait_never_expires_early(loop: SteppedLoop) -> None:
+    _, task = loop.waiting(0.0014)
+    loop.step(0.0013)
+    assert not task.done()
+    loop.step(0.001)
+    assert task.result() is False
+
+
+def test_an_interrupt_in_an_expiry_does_not_pass_for_an_answer(loop: SteppedLoop) -> None:
+    class Interrupted(asyncio.Future[bool]):
+        def set_result(self, result: bool) -> None:
+            super().set_result(result)
+            raise KeyboardInterrupt
+
+    waiter = loop.run_until_complete(new_waiter())
+    waiter.ended = Interrupted(loop=loop)
+    first = loop.create_task(wait(waiter, 1))
+    _, second = loop.waiting(1)
+    with pytest.raises(KeyboardInterrupt):
+        loop.step(1)
+    loop.step()
+    assert [first.result(), second.result()] == [False, False]
 
 
 def test_an_abandoned_loop_lends_no_timer_and_is_collected(loop: SteppedLoop) -> None:
