@@ -4,6 +4,7 @@ import { test } from "node:test";
 import type { Conn, Request } from "../src/conn.js";
 import { FastRelease } from "../src/fast.js";
 import { type Entry, List } from "../src/list.js";
+import { Turns } from "../src/pool.js";
 import { SmallSet } from "../src/small-set.js";
 import { dice, World } from "./world.js";
 
@@ -48,6 +49,45 @@ test("the first connection that suits follows the order of the rotation", () => 
 		const suits = (conn: Conn) => suitable.includes(conn);
 		assert.equal(pool.first(suits), pool.rotation().find(suits));
 	}
+});
+
+test("turns begin at the origin, reach every node, and then skip a silent one", () => {
+	const world = new World(3);
+	const { pool } = world.machine;
+	const conns = pool.rotation();
+	const origin = conns[1];
+	assert.ok(origin);
+	const turns = new Turns(pool);
+	const next = () => conns.indexOf(turns.next(origin, () => true, world.now) as Conn);
+	assert.deepEqual([next(), next(), next()], [1, 0, 2]);
+	origin.silent = true;
+	assert.deepEqual([next(), next(), next()], [0, 2, 0]);
+});
+
+test("an answer with another token than its request resets the connection", () => {
+	for (const op of ["R", "K", "F"]) {
+		const world = new World(1);
+		const [conn] = world.machine.pool.rotation();
+		assert.ok(conn);
+		for (const token of ["7", "8"]) {
+			conn.send(op, "door", `${op} door 7\n`, undefined, world.now).token = "7";
+			conn.received(`${op} door ${token} 10\n`, world.now);
+			assert.equal(conn.dead, token !== "7", `${op} ${token}`);
+		}
+	}
+});
+
+test("each answer makes room for one of the keeps that wait for a place", () => {
+	const world = new World(1);
+	const [conn] = world.machine.pool.rotation();
+	assert.ok(conn);
+	const line = "K door 7 10\n";
+	for (let i = 0; i < 3000; i++) {
+		conn.send("K", "door", line, undefined, world.now).token = "7";
+	}
+	conn.out = "";
+	conn.received(line, world.now);
+	assert.equal(conn.out, line);
 });
 
 test("the requests of a silent or lost connection move on in the order in which they were sent", () => {
