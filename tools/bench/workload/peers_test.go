@@ -121,6 +121,33 @@ func allFigures() *Table {
 	return r.table
 }
 
+func TestTablesHaveRangesAndTheChartOnlyAverages(t *testing.T) {
+	table := allFigures()
+	p := &page{tables: []*Table{table}}
+	_, steady := p.systems()
+
+	// These rounds change the median and the range, but not the average.
+	for _, row := range []*Row{
+		p.figure(goAlone.rate(far), stileAlone),
+		p.figure(listed[0].ratio(far, listed[0].rival), byDefault.name),
+	} {
+		average := row.average()
+		row.add(average / 2)
+		row.add(average / 2)
+		row.add(average * 4)
+	}
+	systems, svg := p.systems()
+	if svg != steady {
+		t.Errorf("the chart has changed from\n%s\nto\n%s", steady, svg)
+	}
+	tables := systems + p.ratiosOf(byDefault, "client")
+	for _, want := range []string{"| 1,010 (505–4,040) |", "| 1.0 (0.50–4.0) |"} {
+		if !strings.Contains(tables, want) {
+			t.Errorf("no %q in\n%s", want, tables)
+		}
+	}
+}
+
 func TestWritePage(t *testing.T) {
 	read := func(file string) string {
 		content, err := os.ReadFile(file)

@@ -41,11 +41,24 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestAnAimJudgesTheAverage(t *testing.T) {
+	r := &round{table: new(Table)}
+	for _, value := range []float64{1, 8, 8} {
+		r.report("speed", plain, value, atLeast(5))
+	}
+	var out strings.Builder
+	r.table.Print(&out)
+	if !strings.Contains(out.String(), "MISSED") {
+		t.Errorf("an average of 4 meets an aim of 5:\n%s", &out)
+	}
+}
+
 func TestShownFigures(t *testing.T) {
 	for want, rounds := range map[string][]float64{
 		"4.0 ms (1.0–32)":             {32, 1, 2},
 		"7.0 ms":                      {7, 7.01},
 		"0 ms (0–3.0)":                {0, 3, 0},
+		"2.0 ms (0–3.0)":              {0, 3, 2},
 		"still held":                  {stillHeld, stillHeld},
 		"still held (still held–5.0)": {stillHeld, 5, stillHeld},
 	} {
