@@ -233,6 +233,33 @@ fork()
     run(patch + ENDING_THREADS + program, stile_node)
 
 
+def test_a_fork_while_many_steps_wait_for_it() -> None:
+    """In a free-threaded Python, the waiting threads compete for the mutex of what they poll."""
+    program = """
+import os, signal, threading, time
+os.register_at_fork(before=lambda: time.sleep(0.005), after_in_child=lambda: signal.alarm(20))
+from stile_lock import _fork
+_fork.POLL = 0
+
+def step():
+    with _fork.not_during("a step"):
+        pass
+
+def steps():
+    while True:
+        step()
+        time.sleep(0.0001)
+
+for _ in range(16):
+    threading.Thread(target=steps, daemon=True).start()
+for _ in range(100):
+    child = os.fork() or step() or os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+os._exit(0)
+"""
+    run(program, "")
+
+
 def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._fork.WAIT", 30.0)
     monkeypatch.setattr("stile_lock._fork.POLL", 0.02)

@@ -86,8 +86,11 @@ def end_in_parent() -> None:
 
 
 def end_in_child() -> None:
-    _forks.clear()
-    _steps.clear()
+    """In a free-threaded Python each container has a mutex, and a thread that was polling it may have kept that."""
+    global _forks, _steps, _ends
+    _forks = {}
+    _steps = {}
+    _ends = deque(maxlen=_ends.maxlen)
 
 
 def _runs_beside(native_id: int) -> bool:
