@@ -29,7 +29,8 @@ def test_readme_with_only_the_wheel_installed(stile_node: str, tmp_path: Path) -
     python = tmp_path / "bin" / "python"
     subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path], cwd=HERE, check=True)
     (wheel,) = tmp_path.glob("*.whl")
-    subprocess.run([sys.executable, "-Im", "pip", "--python", python, "install", "--no-index", wheel], check=True)
+    install = [sys.executable, "-Im", "pip", "--python", str(python), "install", "--no-index", str(wheel)]
+    subprocess.run(install, env=os.environ | {"PYTHONPATH": ""}, check=True)  # pip runs that Python without -I
     assert list(tmp_path.glob("lib/*/site-packages/stile_lock/py.typed"))
 
     environment = os.environ | {"STILE_ADDRS": stile_node}
