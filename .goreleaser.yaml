@@ -1,6 +1,6 @@
 # `make release TAG=vX.Y.Z` publishes a release, and `make snapshot` only builds
 # one. Builds are reproducible, which `make snapshot-test` checks. The Makefile
-# sets STILE_COMMIT, STILE_BUILT and STILE_EPOCH, because goreleaser finds no
+# sets STILE_COMMIT, STILE_BUILT, STILE_EPOCH and STILE_COUNT, because goreleaser finds no
 # commit without a remote. .ci/pack makes the packages for PyPI, npm and Maven of
 # these programs. See docs/internals/releasing.md.
 version: 2
@@ -206,10 +206,11 @@ signs:
     signature: "${artifact}.sigstore.json"
     args: [sign-blob, --yes, "--bundle=${signature}", "${artifact}"]
 
-# dpkg and rpm sort these versions by the time of the commit, and below the next release. The word must sort
+# dpkg and rpm sort these versions by the time of the commit, and below the next release. The count of commits
+# decides between commits of the same second, as after a rebase. The word must sort
 # after "snapshot", which 6ec80cd6 and earlier commits have in its place, followed only by the hash.
 snapshot:
-  version_template: "{{ incpatch .Version }}-source.{{ .Env.STILE_EPOCH }}.g{{ .Env.STILE_COMMIT }}"
+  version_template: "{{ incpatch .Version }}-source.{{ .Env.STILE_EPOCH }}.{{ .Env.STILE_COUNT }}.g{{ .Env.STILE_COMMIT }}"
 
 # The Makefile passes the release's text with --release-notes. With `changelog: {disable: true}`,
 # goreleaser would ignore that text.

@@ -64,7 +64,7 @@ MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 # The modules that a release has (docs/internals/releasing.md).
 RELEASED   := protocol features client client/stilecron server conformance tools
 GORELEASER_BIN ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
-GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) $(GORELEASER_BIN)
+GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) STILE_COUNT=$(shell git rev-list --count HEAD) $(GORELEASER_BIN)
 PACK        = $(GO) run ./server/deploy/cmd/stile-pack
 PACKAGES   ?= bin/packages
 IMAGE      ?= stile

@@ -24,13 +24,16 @@ func TestOnlyReleasesBecomeLatest(t *testing.T) {
 
 // The hash has no say in the order. dpkg and rpm agree on it, because the versions first differ in a word or in a number.
 func TestBuildsOfACloneSortByTime(t *testing.T) {
-	build := func(time, commit string) string {
-		fields := strings.NewReplacer("{{ incpatch .Version }}-", "0.0.1~", "{{ .Env.STILE_EPOCH }}", time, "{{ .Env.STILE_COMMIT }}", commit)
+	build := func(time, count, commit string) string {
+		fields := strings.NewReplacer("{{ incpatch .Version }}-", "0.0.1~", "{{ .Env.STILE_EPOCH }}", time,
+			"{{ .Env.STILE_COUNT }}", count, "{{ .Env.STILE_COMMIT }}", commit)
 		return fields.Replace(readReleaseConfig(t).Snapshot.Version)
 	}
 	rising := []string{
 		"0.0.1~snapshot.999999999999", "0.0.1~snapshot.ffffffffffff", // from 6ec80cd6 and earlier commits
-		build("1800000000", "ffffffffffff"), build("1800000001", "000000000000"), "0.0.1",
+		build("1800000000", "9", "ffffffffffff"), build("1800000000", "10", "111111111111"),
+		build("1800000001", "1", "000000000000"), // from a shallow clone
+		"0.0.1",
 	}
 	need.InPath(t, "dpkg")
 	for i, higher := range rising[1:] {

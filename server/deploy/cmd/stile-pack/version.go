@@ -14,7 +14,7 @@ type version struct {
 const number = `(?:0|[1-9][0-9]{0,8})`
 
 var versions = regexp.MustCompile(`^v?(` + number + `\.` + number + `\.` + number + `)` +
-	`(?:-(alpha|beta|rc)\.(` + number + `)|-(?:snapshot|source\.[0-9]+)\.g?([0-9a-f]{7,40}))?$`)
+	`(?:-(alpha|beta|rc)\.(` + number + `)|-(?:snapshot|source\.[0-9]+\.[0-9]+)\.g?([0-9a-f]{7,40}))?$`)
 
 // parseVersion takes a tag or goreleaser's name of a snapshot. It refuses the
 // pre-releases that one of the registries can't spell, or would sort differently.

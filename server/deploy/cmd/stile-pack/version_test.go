@@ -16,7 +16,7 @@ func TestVersionsOfRegistries(t *testing.T) {
 		"1.10.0-rc.11":                {"1.10.0-rc.11", "1.10.0rc11"},
 		"0.0.1-snapshot.012345678901": {"0.0.1-snapshot.g012345678901", "0.0.1.dev0+g012345678901"},
 
-		"0.0.1-source.1798715042.g012345678901": {"0.0.1-snapshot.g012345678901", "0.0.1.dev0+g012345678901"},
+		"0.0.1-source.1798715042.7.g012345678901": {"0.0.1-snapshot.g012345678901", "0.0.1.dev0+g012345678901"},
 	} {
 		if got, err := parseVersion(text); got != want || err != nil {
 			t.Errorf("%s is %v (%v), want %v", text, got, err, want)
