@@ -141,6 +141,17 @@ def explain(error: Exception) -> str:
     return f"TLS: {text}" if isinstance(error, ssl.SSLError) else text
 
 
+def clear_tls_error(secure: bool) -> None:
+    """Must follow a failed read or write, in the same thread.
+
+    Python can leave the error in OpenSSL's queue for the thread (CPython issue 148594). Every TLS connection then fails
+    in that thread as soon as it would block, also a new one. Creating a TLS object empties the queue.
+    """
+    if secure:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="unused")
+
+
 def reset(sock: socket.socket) -> None:
     """Closes without delivering what is still in the send buffer."""
     with contextlib.suppress(OSError):

@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 from ._address import Address
 from ._conn import Conn
-from ._dial import Dialler, explain, reset
+from ._dial import Dialler, clear_tls_error, explain, reset
 from ._endpoint import Endpoint
 from ._events import Hook
 from ._interrupt import is_interrupt
@@ -432,6 +432,7 @@ class Driver:
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
                 break
             except OSError as why:
+                clear_tls_error(conn.secure)
                 conn.fail(explain(why), now)
                 break
             if not data:
@@ -453,6 +454,7 @@ class Driver:
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             pass
         except OSError as why:
+            clear_tls_error(conn.secure)
             conn.fail(explain(why), monotonic())
             return
         if conn.unwritten and not conn.out:

@@ -9,7 +9,7 @@ import socket
 import ssl
 import struct
 
-from ._dial import Dialler, explain, reset
+from ._dial import Dialler, clear_tls_error, explain, reset
 from ._interrupt import is_interrupt
 from ._lifeline import Lifeline
 from ._runtime import monotonic
@@ -112,6 +112,7 @@ class LifelineSocket:
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             pass  # the next answer makes room
         except OSError as why:
+            clear_tls_error(self._sockets.dialler.secure)
             self._line.lost(explain(why), monotonic())
 
     def read(self) -> None:
@@ -123,6 +124,7 @@ class LifelineSocket:
                 self.write(b"")
                 return
             except OSError as why:
+                clear_tls_error(self._sockets.dialler.secure)
                 self._line.lost(explain(why), monotonic())
                 return
             if data:

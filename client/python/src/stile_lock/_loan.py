@@ -23,6 +23,7 @@ from . import _wire as wire
 from ._acquire import Acquire, needs_of
 from ._call import Call
 from ._conn import Conn
+from ._dial import clear_tls_error
 from ._errors import Closed, for_caller
 from ._held import Delivery, Grant
 from ._interrupt import is_interrupt
@@ -266,6 +267,7 @@ class Loan:
             except OSError as error:  # the I/O thread tries again, and meets the error if it lasts
                 if is_interrupt(error):  # TimeoutError is an OSError
                     raise
+                clear_tls_error(link.conn.secure)
             if link.unsent:
                 self.open = False
             elif isinstance(attempt, Releasing):
@@ -311,6 +313,7 @@ class Loan:
             except OSError as error:
                 if is_interrupt(error):
                     raise
+                clear_tls_error(link.conn.secure)
                 data = b""  # the I/O thread reads the end again
             link.read_at = self._looked = now = monotonic()
             while True:
