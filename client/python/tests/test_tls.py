@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import errno
 import socket
 import ssl
 import threading
 from concurrent.futures import Future
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from test_client import certificate
 from test_direct import until
 
 import stile_lock as stile
+from stile_lock._dial import clear_tls_error
 from stile_lock.testing import Server
 
 
@@ -61,3 +64,9 @@ def test_other_connections_of_the_thread_outlast_a_broken_pipe(tmp_path: Path, o
                 until(lock_until_broken)
                 assert after_break.result(20) is ssl.SSLWantReadError
                 assert error_of_read(other) is ssl.SSLWantReadError
+
+
+def test_a_context_that_cannot_read_its_files_does_not_end_the_io_thread() -> None:
+    with mock.patch.object(ssl.SSLContext, "wrap_bio", side_effect=OSError(errno.EMFILE, "Too many")) as wrap_bio:
+        clear_tls_error(secure=True)
+    wrap_bio.assert_called_once()

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from . import _fork as fork
 from ._address import Address
+from ._interrupt import is_interrupt
 from ._runtime import call_blocking, monotonic
 from ._settings import Settings
 from ._threads import start_helper
@@ -147,9 +148,14 @@ def clear_tls_error(secure: bool) -> None:
     Python can leave the error in OpenSSL's queue for the thread (CPython issue 148594). Every TLS connection then fails
     in that thread as soon as it would block, also a new one. Creating a TLS object empties the queue.
     """
-    if secure:
+    if not secure:
+        return
+    try:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="unused")
+    except OSError as error:  # truststore's context reads files; the next failure tries again
+        if is_interrupt(error):
+            raise
 
 
 def reset(sock: socket.socket) -> None:
