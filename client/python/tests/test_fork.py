@@ -260,6 +260,20 @@ os._exit(0)
     run(program, "")
 
 
+def test_a_system_without_native_thread_ids(stile_node: str) -> None:
+    program = """
+import os, sys, threading
+threading._HAVE_THREAD_NATIVE_ID = False
+del threading.get_native_id
+import stile_lock
+with stile_lock.Client(sys.argv[1], retry_for=60) as locks:
+    locks.acquire("fork-native").release()
+    child = os.fork() or os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+"""
+    run(program, stile_node)
+
+
 def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._fork.WAIT", 30.0)
     monkeypatch.setattr("stile_lock._fork.POLL", 0.02)

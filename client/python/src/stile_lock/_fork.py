@@ -15,7 +15,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 
-from ._runtime import monotonic, sleep_in_place
+from ._runtime import monotonic, native_id, sleep_in_place
 
 WAIT = 2.0  # a step that lasts longer waits for the network, and probably holds no mutex
 POLL = 0.0002
@@ -46,7 +46,7 @@ def not_during(what: str, in_place: bool = False) -> Iterator[None]:
 def end_thread() -> None:
     """Keeps the end of this thread and a fork apart. OpenSSL cleans up under its mutex after the last Python code."""
     with not_during("the end of a thread", in_place=True):
-        _ends.append((threading.get_native_id(), monotonic() + WAIT))
+        _ends.append((native_id(), monotonic() + WAIT))
 
 
 def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]], too_slow: Callable[[str], None]) -> None:
@@ -93,9 +93,9 @@ def end_in_child() -> None:
     _ends = deque(maxlen=_ends.maxlen)
 
 
-def _runs_beside(native_id: int) -> bool:
-    """Whether that is another thread of this process. Only Linux tells."""
-    return native_id != threading.get_native_id() and os.access(f"/proc/self/task/{native_id}", os.F_OK)
+def _runs_beside(thread: int) -> bool:
+    """Whether that native id belongs to another thread of this process. Only Linux tells."""
+    return thread != native_id() and os.access(f"/proc/self/task/{thread}", os.F_OK)
 
 
 def _is_near() -> bool:

@@ -16,6 +16,9 @@ monotonic: Callable[[], float] = functools.partial(
     getattr(sys.modules.get("freezegun.api"), "real_monotonic", time.monotonic)
 )
 
+# The kernel's id of this thread, or 0 on a system for which Python has none, such as Cygwin.
+native_id: Callable[[], int] = getattr(threading, "get_native_id", lambda: 0)
+
 T = TypeVar("T")
 
 LONGEST_SLEEP = 3600.0

@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from . import _fork as fork
 from . import _hubs as hubs
-from ._runtime import patched_gevent
+from ._runtime import native_id, patched_gevent
 
 _own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
 
@@ -20,15 +20,15 @@ def start_thread(run: Callable[[], None], name: str) -> None:
     """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
     if gevent := patched_gevent():
         gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
-        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, threading.get_native_id()))
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, native_id()))
     else:
-        thread = threading.Thread(target=_run_as_own, args=(run, threading.get_native_id()), name=name, daemon=True)
+        thread = threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True)
         contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
 
 
 def start_helper(run: Callable[[], None]) -> None:
     """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
-    _thread.start_new_thread(_run_as_own, (run, threading.get_native_id()))
+    _thread.start_new_thread(_run_as_own, (run, native_id()))
 
 
 def start_thread_soon(run: Callable[[], None], name: str) -> None:
@@ -52,7 +52,7 @@ def _run_as_own(run: Callable[[], None], starter: int) -> None:
     try:
         run()
     finally:
-        if threading.get_native_id() != starter:  # a greenlet runs in the thread that has started it, which goes on
+        if native_id() != starter:  # a greenlet runs in the thread that has started it, which goes on
             fork.end_thread()
         del _own_threads[ident]
 
