@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 from test_direct import until
-from test_fork import in_child
+from test_fork import EVENTLET, GEVENT, in_child
 from test_hosts import ENVIRONMENT, run
 
 import stile_lock as stile
@@ -28,8 +28,6 @@ from stile_lock._repeats import Repeats
 from stile_lock.testing import Server
 
 TOO_LONG = 300_000  # a lease that the node shortens, with a warning
-GEVENT = "from gevent import monkey; monkey.patch_all()"
-EVENTLET = "import eventlet; eventlet.monkey_patch()"
 
 logger = logging.getLogger("stile_lock.test")  # a client that another test has left behind does not write to it
 request_id = contextvars.ContextVar("request_id", default="")

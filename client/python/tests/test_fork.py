@@ -26,6 +26,9 @@ from stile_lock import _dial
 from stile_lock._settings import Settings
 from stile_lock.testing import Server
 
+GEVENT = "from gevent import monkey; monkey.patch_all()"
+EVENTLET = "import eventlet; eventlet.monkey_patch()"
+
 APPLICATION = """
 import os, stile_lock
 
@@ -153,9 +156,6 @@ def test_a_fork_waits_for_a_step_that_holds_a_mutex(tmp_path: Path, monkeypatch:
             in_child(child)
             locks.acquire("door", wait=20).release()
 
-
-GEVENT = "import gevent.monkey as m; m.patch_all()"
-EVENTLET = "import eventlet as m; m.monkey_patch()"
 
 # As with OpenSSL, the C library takes a mutex in a marked thread after Python has left that thread.
 ENDING_THREADS = """
