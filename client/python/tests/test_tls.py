@@ -1,4 +1,7 @@
-"""A failed write harms only its own connection. It takes OpenSSL 3.4 to show otherwise, as check-versions has."""
+"""A failed write harms only its own connection.
+
+Only OpenSSL 3.4 or later leaves an error behind, so run `make python-versions` after a change.
+"""
 
 from __future__ import annotations
 

@@ -22,7 +22,8 @@ POLL = 0.0002
 
 _forks: dict[int, float] = {}  # the threads that are about to fork, each with the time at which the others go on anyway
 _steps: dict[int, tuple[str, float]] = {}  # by thread: what it does, and until when a fork waits for that
-_ends: deque[tuple[int, float]] = deque(maxlen=256)  # the last threads to end: the native id, and the same limit
+# The last threads that began to end: the native id of each, and until when a fork waits for it.
+_ends: deque[tuple[int, float]] = deque(maxlen=256)
 
 
 @contextlib.contextmanager
@@ -86,7 +87,7 @@ def end_in_parent() -> None:
 
 
 def end_in_child() -> None:
-    """In a free-threaded Python each container has a mutex, and a thread that was polling it may have kept that."""
+    """Replaces the containers. In a free-threaded Python each has a mutex, which the child may inherit locked."""
     global _forks, _steps, _ends
     _forks = {}
     _steps = {}
