@@ -47,7 +47,7 @@
 //
 // The guard lists the job's processes every second, and otherwise recognizes them by the
 // inherited variable. A process can keep running after the lock is released in the cases of
-// docs/command-line.md, and in these:
+// docs/cli-reference.md, and in these:
 //
 //   - In a container without the capability SYS_PTRACE, Run can't see the pipes of other users.
 //     It then doesn't wait for a reader that su has left behind.

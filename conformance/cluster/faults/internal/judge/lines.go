@@ -10,7 +10,8 @@ import (
 // stalls: a change waits for replication, and a line for its writer and for the test's reader.
 const justThen = 750 * time.Millisecond
 
-// EndingUnreplicated is why two nodes may each record the end of one grant (docs/accounts.md).
+// EndingUnreplicated is why two nodes may each record the end of one grant
+// (docs/internals/edge-cases.md).
 const EndingUnreplicated Cause = "the first ending may have reached no other node"
 
 // checkLines compares the audit logs and the history with what the callers saw (docs/accounts.md).

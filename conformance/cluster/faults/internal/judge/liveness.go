@@ -14,7 +14,7 @@ const (
 	shortestStandstill = 350 * time.Millisecond
 	// longestStandstill allows for a failover of 1.2 s that needs several elections.
 	longestStandstill = 5 * time.Second
-	// hungDiskNoticed is how long a node waits for its disk before it steps down (docs/recovery.md).
+	// hungDiskNoticed is how long a node waits for its disk before it steps down (docs/troubleshooting.md).
 	hungDiskNoticed = 5 * time.Second
 	// mostStandstills allows for a failover, a failback, and a few failed tries with a back-off.
 	mostStandstills = 5
