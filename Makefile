@@ -164,8 +164,7 @@ clients: $(CLIENTS:%=client-%) ## build, test and certify the clients in other l
 # The tests run what a user installs: the wheel.
 client-python: build
 	$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the Python client needs Python 3.11 or later")'
-	test -x bin/python/bin/python || $(PYTHON) -m venv bin/python
-	bin/python/bin/pip install -q -r client/python/requirements-dev.txt
+	.ci/python-env '$(PYTHON)'
 	rm -rf bin/wheels && bin/python/bin/pip wheel -q --no-deps -w bin/wheels ./client/python
 	bin/python/bin/pip install -q --no-deps --force-reinstall bin/wheels/*.whl
 	cd client/python && ../../bin/python/bin/ruff format --check && ../../bin/python/bin/ruff check && \
@@ -403,8 +402,7 @@ bench-peers-smoke: bin/stile-bench-compare
 	  --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
 
 speed-python:
-	test -x bin/python/bin/python || $(PYTHON) -m venv bin/python
-	bin/python/bin/pip install -q -r client/python/requirements-dev.txt
+	.ci/python-env '$(PYTHON)'
 
 speed-typescript:
 	cd client/typescript && npm ci --silent --ignore-scripts && npm run --silent build && node_modules/.bin/tsc
