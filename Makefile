@@ -93,6 +93,9 @@ CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify 
 
 FAULT_TEST = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/cluster/faults -tags invariants $(TESTEES)
 
+# The Go packages in which a line matches $(1).
+PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $(MODULES) | sed 's,\(.*\)/.*,./\1,' | sort -u)
+
 # The flags to make $(1) targets at a time, and print the output of each in one piece. The make of macOS can't.
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
@@ -221,7 +224,7 @@ test: ## run the quick tests, which need only Go and git; every change must pass
 
 # The tag invariants allocates, so these tests run without it.
 test-alloc:
-	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
+	@tools/test.sh "$(call PACKAGES_WITH,^func Test.*Alloc)" -run Alloc
 
 # A few cases of the program stile. test-slow runs all of them.
 test-stile:
@@ -301,9 +304,9 @@ test-deps:
 verify: stilevet ## check the format, go vet, stilevet, the go.mod files and the generated files
 	@unformatted=$$(gofmt -l $(MODULES) .ci); \
 	if [ -n "$$unformatted" ]; then echo "make fmt would change:"; echo "$$unformatted"; exit 1; fi
-	@set -e; for m in $(MODULES); do \
-	  echo "== $$m"; (cd $$m && $(GO) vet ./... && $(GO) vet -tags invariants ./...); \
-	done
+	@# The tests have compiled everything with this tag. Only the packages that name it have other files without it.
+	$(GO) vet -tags invariants work
+	$(GO) vet $(call PACKAGES_WITH,^//go:build.*invariants)
 	cd server && GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/stiled
 	tools/tidy.sh -diff
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
@@ -329,9 +332,7 @@ screenshot:
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
 	$(GO) build -trimpath -buildvcs=false -o bin/ ./tools/cmd/stilevet
-	@set -e; for m in $(MODULES); do \
-	  echo "== $$m, stilevet"; (cd $$m && $(GO) vet -vettool='$(CURDIR)/bin/stilevet' ./...); \
-	done
+	$(GO) vet -vettool='$(CURDIR)/bin/stilevet' -tags invariants work
 
 fmt: ## format the Go code
 	gofmt -w $(MODULES) .ci
