@@ -5,10 +5,11 @@
 #   make licenses     write THIRD_PARTY_LICENSES again, after a change of dependencies
 #   make screenshot   take the manual's picture of the status page again, after a change of that page; it needs Chromium
 #
-# The parts of test-all besides verify, lint, site and clients. Most need the programs that the first one installs.
+# The parts of test-all besides demo, verify, lint, site and clients. Most need the programs that the first one installs.
 #
 #   make test-deps    install databases, a browser, the clients' toolchains, …
-#   make test-slow    the Go tests that start programs or wait in real time
+#   make test-slow    the Go tests that start programs or wait in real time: test-alone, and then test-together
+#   make test-machinery    the suite against its mutants; the simulator's planted bugs, determinism and long runs
 #   make test-seeds   more seeds of the simulator: 2,000 of priority failover, 500 of partitions, 500 of quorum mode
 #   make test-model   check the model of the contract with SPIN
 #   make api          compare the API of each language with the latest release
@@ -100,7 +101,11 @@ PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory.
-test test-alloc test-stile test-all test-slow test-seeds test-faults faults race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test test-alloc test-stile test-all test-alone test-together test-machinery test-seeds test-faults faults race verify conformance clients \
+	demo: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+
+# Go's tools and the quick tests allocate much and keep little, so collecting less often saves time.
+build test test-machinery verify lint api installs: export GOGC = 400
 
 # What --version says. A checkout without git builds too.
 COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
@@ -215,12 +220,10 @@ mutants:
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 test: ## run the quick tests, which need only Go and git; every change must pass them
-	@# Most of these tests allocate much and keep little, so collecting less often saves time.
-	GOGC=400 tools/test.sh quick -tags invariants -skip Alloc -p 3
-	@# The demo mostly waits, and needs only the node.
-	@$(MAKE) $(call JOBS,2) demo test-alloc test-stile PROGRAMS=./server/cmd/stiled
-	@echo '*** LEFT TO make test-all: the Go packages that tools/test.sh lists as slow, more seeds of the simulator, the'
-	@echo '*** certificates, the clients in other languages, and the checks of format, lint, API and installs.'
+	tools/test.sh quick -tags invariants -p 3
+	@$(MAKE) $(call JOBS,2) test-alloc test-stile
+	@echo '*** LEFT TO make test-all: the slow Go tests, the tests of the suite, the simulator and the benchmarks, more seeds,'
+	@echo '*** the demo, the certificates, the clients in other languages, and the checks of format, lint, API and installs.'
 
 # The tag invariants allocates, so these tests run without it.
 test-alloc:
@@ -234,8 +237,8 @@ test-stile:
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps ## run all other tests and checks, and install what they need; CI runs them for every change
-	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site nice-test-seeds
-	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
+	$(MAKE) $(call JOBS,2) test-slow nice-test-machinery nice-verify nice-lint nice-site nice-test-seeds
+	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke demo
 	$(MAKE) $(call JOBS,3) test-in-turn nice-api nice-test-model
 
 # These would disturb each other. Each leaves the processors idle at times, which the checks that yield can use.
@@ -250,8 +253,18 @@ nice-%:
 certify-all:
 	$(CERTIFY) $(TESTEES)
 
+.PHONY: test-alone test-together test-machinery
 test-slow:
-	tools/test.sh slow -tags invariants -p 2
+	$(MAKE) $(call JOBS,1) test-alone test-together
+
+test-alone:
+	tools/test.sh alone -tags invariants -p 1
+
+test-together:
+	tools/test.sh together -tags invariants -p 2
+
+test-machinery:
+	tools/test.sh machinery -tags invariants
 
 test-seeds:
 	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions|OfQuorum)?$$' -seed 101 -runs 2000

@@ -1,24 +1,31 @@
 #!/usr/bin/env bash
 # Runs the Go tests of a tier, and lists those that skipped, with their reasons.
 #
-#   tools/test.sh quick|slow|all|PACKAGES [FLAGS OF go test]
+#   tools/test.sh quick|machinery|alone|together|all|PACKAGES [FLAGS OF go test]
 #
 # Packages run in parallel, and a failure doesn't stop the others. Caching is off, because
 # Go can't see changes in the programs that tests start. make verify runs `go vet`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The packages that start programs, wait in real time, or need more than Go. Every other
-# package is quick, a new one too. The longest is first, or it would run on alone. Its last
-# tests start many programs, so the last packages are those that depend least on time.
-slow=(
+# The tier together has the packages that start programs, wait in real time, or need more than Go.
+# The longest is first, or it would run on alone. Its last tests start many programs, so the last
+# packages are those that depend least on time.
+together=(
   ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/mutants/cluster
   ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual ./tools/bench/cmd/...
   ./tools/bench/workload ./tools/bench/internal/relay ./tools/bench/internal/speed ./tools/cmd/stile/shelldoc
   ./conformance/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
+# It also has the rest of these folders, which test our own tools and not the product.
+tooling=(./conformance/... ./tools/bench/... ./protocol/internal/gencodes ./protocol/internal/genvectors)
 # These are slow too. Each of them depends on time and can use up two processors, so it runs alone.
 alone=(./conformance/cluster ./tools/browser)
+# The tier machinery tests the suite and the simulator. It runs on virtual time, and so only computes.
+machinery=(./conformance/mutants/client ./conformance/mutants/server)
+simulator_tests='^Test(Determinism|SimulationNotices|SimulationNoticesPatches|SimulationOfLongRuns)$'
+# The tier quick has these packages, and all that no other list has, a new one too. The longest are first.
+quick=(./server/node ./server/sim ./client ./conformance/releases)
 # Its verdicts depend on time, so make test-all runs it apart from the others.
 certify=./conformance/certify
 # It needs the clients of all languages, so make test-all runs it after they are built.
@@ -29,11 +36,18 @@ tier=$1
 shift
 case $tier in
 quick)
-  others=$(tested "${slow[@]}" "${alone[@]}" $certify $faults)
-  packages=$(tested ./server/sim work | grep -vxF "$others")
+  others=$(tested "${together[@]}" "${tooling[@]}" "${alone[@]}" $faults/...)
+  packages="${quick[*]} $(tested work | grep -vxF "$others")"
+  # make test-alloc runs the tests of allocations.
+  set -- -skip "Alloc|$simulator_tests" "$@"
   ;;
-slow) packages=$(tested "${slow[@]}") ;;
-all) packages=$(tested $certify "${slow[@]}" work | grep -vxF "$(tested "${alone[@]}")") ;;
+machinery) packages=${machinery[*]} ;;
+alone) packages=${alone[*]} ;;
+together)
+  others=$(tested "${quick[@]}" "${machinery[@]}" "${alone[@]}" $certify $faults)
+  packages=$(tested "${together[@]}" "${tooling[@]}" $faults/... | grep -vxF "$others")
+  ;;
+all) packages=$(tested $certify "${together[@]}" work | grep -vxF "$(tested "${alone[@]}")") ;;
 *) packages=$tier ;;
 esac
 
@@ -54,7 +68,7 @@ end() {
 }
 trap end EXIT
 
-case $tier in slow | all | "$certify")
+case $tier in alone | together | all | "$certify")
   go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile
   # With the commit in the binary, go vet would analyze the standard library again after each commit.
   [ "$tier" = "$certify" ] || go build -buildvcs=false -o "$TEST_PROGRAMS/" ./tools/cmd/stilevet
@@ -74,7 +88,10 @@ run() {
   "$tools/gotestsum" --format "${GOTESTSUM_FORMAT:-pkgname}" --format-icons text -- -timeout 30m -count=1 -vet=off "$@"
 }
 status=0
-case $tier in slow | all) run "${alone[@]}" "$@" -p 1 || status=$? ;; esac
+case $tier in
+all) run "${alone[@]}" "$@" -p 1 || status=$? ;;
+machinery) run ./server/sim "$@" -run "$simulator_tests" || status=$? ;;
+esac
 # shellcheck disable=SC2086 # a word for each package
 run $packages "$@" || status=$?
 exit $status

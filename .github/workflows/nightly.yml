@@ -175,7 +175,7 @@ jobs:
         with:
           go-version: ${{matrix.go}}
           cache-dependency-path: "**/go.sum"
-      - run: make test
+      - run: make demo test test-machinery
   rust-versions:
     runs-on: ubuntu-24.04
     strategy:
