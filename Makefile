@@ -102,7 +102,7 @@ JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES))
 
 # Without -trimpath, Go compiles everything again in each new directory.
 test test-alloc test-stile test-all test-alone test-together test-machinery test-seeds test-faults faults race verify conformance clients \
-	demo: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+	demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # Go's tools and the quick tests allocate much and keep little, so collecting less often saves time.
 build test test-machinery verify lint api installs: export GOGC = 400
@@ -120,7 +120,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 .DEFAULT_GOAL := build
 .PHONY: help build demo spec fence-demo run test test-alloc test-stile test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build \
-	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests vulnerabilities stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests vulnerabilities stilevet certify-all clients clients-tables $(CLIENTS:%=client-%) $(CLIENTS:%=certify-%)
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-10s %s\n", $$1, $$2 }' Makefile
@@ -233,22 +233,14 @@ test-alloc:
 test-stile:
 	@tools/test.sh ./tools/cmd/stile -run '^Test(LockRuns|LockExcludes|LockNotObtained|Once)$$'
 
-# In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps ## run all other tests and checks, and install what they need; CI runs them for every change
-	$(MAKE) $(call JOBS,2) test-slow nice-test-machinery nice-verify nice-lint nice-site nice-test-seeds
-	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke demo
-	$(MAKE) $(call JOBS,3) test-in-turn nice-api nice-test-model
+	$(PYTHON) .ci/stages '$(MAKE)' $(CLIENTS)
 
-# These would disturb each other. Each leaves the processors idle at times, which the checks that yield can use.
-.PHONY: test-in-turn
-test-in-turn: bench-peers-smoke bench-page-smoke
-	$(MAKE) test-faults
-	$(MAKE) certify-all
-
-nice-%:
-	nice -n 19 $(MAKE) $*
+# After make client-LANGUAGE.
+$(CLIENTS:%=certify-%): certify-%:
+	$(CERTIFY) -run TestCertify/client_in_$* $(TESTEES)
 
 certify-all:
 	$(CERTIFY) $(TESTEES)
@@ -373,6 +365,7 @@ bench:
 	cd server && $(GO) test -run XXX -bench . -benchmem ./locktable
 	cd client && $(GO) test -run XXX -bench . -benchmem .
 
+.PHONY: bin/stile-bench-compare
 bin/stile-bench-compare: build
 	$(GO) build -trimpath -o bin/ ./tools/bench/cmd/...
 
