@@ -63,6 +63,8 @@ func newBrowser(t *testing.T) context.Context {
 		chromedp.WSURLReadTimeout(60*time.Second),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.*"),
 		chromedp.Flag("no-proxy-server", true),
+		// The first two are chromedp's defaults. The others would render an address bar, which only takes time.
+		chromedp.Flag("disable-features", "Translate,BlinkGenPropertyTrees,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,WebUIReloadButton,PreloadTopChromeWebUI"),
 	)
 	ctx, cancel := chromedp.NewExecAllocator(context.Background(), opts...)
 	t.Cleanup(cancel)
