@@ -253,7 +253,7 @@ test-alone:
 	tools/test.sh alone -tags invariants -p 1
 
 test-together:
-	tools/test.sh together -tags invariants -p 2
+	tools/test.sh together -tags invariants -skip Alloc -p 2
 
 test-machinery:
 	tools/test.sh machinery -tags invariants

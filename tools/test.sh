@@ -23,7 +23,9 @@ tooling=(./conformance/... ./tools/bench/... ./protocol/internal/gencodes ./prot
 alone=(./conformance/cluster ./tools/browser)
 # The tier machinery tests the suite and the simulator. It runs on virtual time, and so only computes.
 machinery=(./conformance/mutants/client ./conformance/mutants/server)
-simulator_tests='^Test(Determinism|SimulationNotices|SimulationNoticesPatches|SimulationOfLongRuns)$'
+# It also has these tests of the simulator, and its longest scripts, which the tier quick leaves out.
+long_tests='Test(Determinism|SimulationNotices|SimulationNoticesPatches|SimulationOfLongRuns'
+long_tests+='|InterruptedMerge|HungDisk|BurstsOfRenewals|LeakOnDifferentVolumes|SnapshotOutlastsTheActiveNode)'
 # The tier quick has these packages, and all that no other list has, a new one too. The longest are first.
 quick=(./server/node ./server/sim ./client ./conformance/releases)
 # Its verdicts depend on time, so make test-all runs it apart from the others.
@@ -32,14 +34,31 @@ certify=./conformance/certify
 faults=./conformance/cluster/faults
 
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
+
+quick_packages() {
+  local others
+  others=$(tested "${together[@]}" "${tooling[@]}" "${alone[@]}" $faults/...) || return
+  echo "${quick[@]}"
+  tested work | grep -vxF "$others"
+}
+
+# The flag -skip applies to every package, so a test of the same name outside the simulator must run here too.
+run_long_tests() {
+  local dir dirs=()
+  # shellcheck disable=SC2046 # a word for each package
+  while IFS= read -r dir; do
+    if grep -qE "^func $long_tests\(" "$dir"/*_test.go; then dirs+=("$dir"); fi
+  done < <(go list -f '{{.Dir}}' $(quick_packages))
+  run "${dirs[@]}" "$@" -run "^$long_tests\$"
+}
+
 tier=$1
 shift
 case $tier in
 quick)
-  others=$(tested "${together[@]}" "${tooling[@]}" "${alone[@]}" $faults/...)
-  packages="${quick[*]} $(tested work | grep -vxF "$others")"
+  packages=$(quick_packages)
   # make test-alloc runs the tests of allocations.
-  set -- -skip "Alloc|$simulator_tests" "$@"
+  set -- -skip "Alloc|^$long_tests\$" "$@"
   ;;
 machinery) packages=${machinery[*]} ;;
 alone) packages=${alone[*]} ;;
@@ -90,7 +109,7 @@ run() {
 status=0
 case $tier in
 all) run "${alone[@]}" "$@" -p 1 || status=$? ;;
-machinery) run ./server/sim "$@" -run "$simulator_tests" || status=$? ;;
+machinery) run_long_tests "$@" || status=$? ;;
 esac
 # shellcheck disable=SC2086 # a word for each package
 run $packages "$@" || status=$?
