@@ -84,7 +84,8 @@ RUST_TARGET ?= $(CURDIR)/client/rust/target
 
 TESTEE_python     = bin/python/bin/python client/python/testee.py
 TESTEE_python-threads = bin/python/bin/python client/python/testee_threads.py
-TESTEE_typescript = node client/typescript/build/testee.js
+# Node.js would parse these CAs at each of the hundreds of starts.
+TESTEE_typescript = env -u NODE_EXTRA_CA_CERTS node client/typescript/build/testee.js
 TESTEE_java       = client/java/tools/testee
 TESTEE_rust       = "$(RUST_TARGET)/debug/examples/testee"
 TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-testee '$(c)=$(TESTEE_$(c))')
@@ -100,9 +101,9 @@ PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $
 # The flags to make $(1) targets at a time, and print the output of each in one piece. The make of macOS can't.
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
-# Without -trimpath, Go compiles everything again in each new directory.
+# Without -trimpath, Go compiles everything again in each new directory. Without data for debuggers, it links faster.
 test test-alloc test-stile test-all test-alone test-together test-machinery test-seeds test-faults faults race verify conformance clients \
-	demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+	demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -ldflags=-w
 
 # Go's tools and the quick tests allocate much and keep little, so collecting less often saves time.
 build test test-machinery verify lint api installs: export GOGC = 400
@@ -191,7 +192,7 @@ node-versions: build
 	client/typescript/check-versions
 
 client-typescript: build
-	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check
+	cd client/typescript && npm ci --ignore-scripts --prefer-offline --no-audit --no-fund && STILED=../../bin/stiled npm run check
 
 client-java: build
 	client/java/check
