@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
 import socket
 import sys
 import threading
@@ -16,7 +15,7 @@ import freezegun
 import pytest
 from test_direct import until
 from test_hosts import run
-from test_interrupts import Limit, handling
+from test_interrupts import Limit, handling, limits
 from test_values import served
 
 import stile_lock as stile
@@ -40,15 +39,9 @@ def test_a_signal_handler_closes_at_each_point_of_a_block(node: Server, monkeypa
 
     monkeypatch.setattr("stile_lock._loan.GRACE", 0.0001)
     monkeypatch.setattr("stile_lock._held.RESEND", 0.005)
-    places = set()
-    for number in itertools.count():
-        limit = Limit(number)
+    for number, limit in enumerate(limits("send", "prepare", "_read", "_expected", "_release")):
         close_at(limit, f"door/{number}")
         assert not node.is_held(f"door/{number}"), f"closed in {limit.hit}"
-        if not limit.hit:
-            break
-        places.add(limit.hit)
-    assert {"send", "prepare", "_read", "_expected", "_release"} <= places
 
 
 @pytest.mark.parametrize(

@@ -60,6 +60,21 @@ class Limit:
             signal.raise_signal(signal.SIGUSR1)
 
 
+def limits(*functions: str) -> Iterator[Limit]:
+    """Yields a limit for each point. Timing shifts the points, so a pass that has missed a function is repeated."""
+    missed = set(functions)
+    for _ in range(10):
+        for number in itertools.count():
+            limit = Limit(number)
+            yield limit
+            if not limit.hit:
+                break
+            missed.discard(limit.hit)
+        if not missed:
+            return
+    pytest.fail(f"no signal came in {missed}")
+
+
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 @pytest.mark.parametrize("form", ["lock", "acquire", "lock_all", "async lock", "async acquire"])
 def test_a_time_limit_at_the_end_of_a_block(
@@ -68,7 +83,6 @@ def test_a_time_limit_at_the_end_of_a_block(
     monkeypatch.setattr("stile_lock._loan.GRACE", 0.001)
     monkeypatch.setattr("stile_lock._held.RESEND", 0.005)
     kept: list[object] = []  # as a variable and a stored traceback do
-    places = set()
 
     def in_a_thread(limit: Limit) -> None:
         with reused if form == "lock" else getattr(locks, form)(["door"] if form == "lock_all" else "door") as lock:
@@ -80,9 +94,8 @@ def test_a_time_limit_at_the_end_of_a_block(
             kept.append(lock)
             limit.start()
 
-    for number in itertools.count():
+    for limit in limits("__aexit__" if form.startswith("async") else "__exit__", "_release", "_begin_release"):
         locks, tasks = stile.Client(stile_node, retry_for=60), stile.AsyncClient(stile_node, retry_for=60)
-        limit = Limit(number)
         reused = locks.lock("door", wait=10)
         with locks, handling(time_limit), asyncio.Runner() as runner:
             try:
@@ -94,10 +107,6 @@ def test_a_time_limit_at_the_end_of_a_block(
             assert isinstance(kept[-1], TimeoutError) == bool(limit.hit), f"swallowed in {limit.hit}"
             with reused:
                 tasks._close()
-        if not limit.hit:
-            break
-        places.add(limit.hit)
-    assert {"__aexit__" if form.startswith("async") else "__exit__", "_release", "_begin_release"} <= places
     assert "after the end of its block" not in caplog.text, "no lock was released twice"
 
 
