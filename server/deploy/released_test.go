@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/compose-spec/compose-go/v2/template"
 	"sigs.k8s.io/yaml"
 
 	"github.com/stile-lock/stile/conformance/releases"
@@ -57,7 +58,12 @@ func TestReleasedDeployments(t *testing.T) {
 			}
 			env := map[string]string{}
 			for name, value := range compose.Services["stile2"].Environment {
-				env[name] = fmt.Sprint(value)
+				// Compose replaces a variable that is not set with its default.
+				text, err := template.Substitute(fmt.Sprint(value), func(string) (string, bool) { return "", false })
+				if err != nil {
+					t.Fatal(err)
+				}
+				env[name] = text
 			}
 			c := settings(t, nil, env, strings.NewReplacer("/run/secrets", dir))
 			timeout := cmp.Or(env["STILE_STARTUP_TIMEOUT"], env["STILE_BOOT_GRACE"])
