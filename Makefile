@@ -9,12 +9,13 @@
 #
 #   make test-deps    install databases, a browser, the clients' toolchains, …
 #   make test-slow    the Go tests that start programs or wait in real time: test-alone, and then test-together
-#   make test-machinery    the suite against its mutants; the simulator's planted bugs, determinism and long runs
+#   make test-machinery    the suite against its mutants; the simulator's planted bugs, determinism, long runs and longest scripts
 #   make test-seeds   more seeds of the simulator: 2,000 of priority failover, 500 of partitions, 500 of quorum mode
 #   make test-model   check the model of the contract with SPIN
 #   make api          compare the API of each language with the latest release
 #   make installs     install each client as a user does, and try it with the latest release
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
+#   make client-python certify-python   the two halves of make clients LANG=python, and likewise for the other languages
 #   make test-faults  one seed of the fault test without its long faults, after make clients
 #   make bench-smoke  run every workload briefly, and check each answer
 #   make bench-peers-smoke   the same for bench-peers, after make clients
