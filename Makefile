@@ -103,8 +103,8 @@ PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory. Without data for debuggers, it links faster.
-test test-alloc test-stile test-all test-alone test-together test-machinery test-seeds test-faults faults race verify conformance clients \
-	demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -ldflags=-w
+test test-alloc test-stile test-all test-slow test-alone test-together test-machinery test-seeds test-faults faults race verify \
+	conformance clients demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -ldflags=-w
 
 # Go's tools and the quick tests allocate much and keep little, so collecting less often saves time.
 build test test-machinery verify lint api installs: export GOGC = 400
@@ -249,7 +249,7 @@ certify-all:
 
 .PHONY: test-alone test-together test-machinery
 test-slow:
-	$(MAKE) $(call JOBS,1) test-alone test-together
+	tools/test.sh slow -tags invariants -skip Alloc -p 2
 
 test-alone:
 	tools/test.sh alone -tags invariants -p 1

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the Go tests of a tier, and lists those that skipped, with their reasons.
 #
-#   tools/test.sh quick|machinery|alone|together|all|PACKAGES [FLAGS OF go test]
+#   tools/test.sh quick|machinery|alone|together|slow|all|PACKAGES [FLAGS OF go test]
 #
 # Packages run in parallel, and a failure doesn't stop the others. Caching is off, because
 # Go can't see changes in the programs that tests start. make verify runs `go vet`.
@@ -19,7 +19,7 @@ together=(
 )
 # It also has the rest of these folders, which test our own tools and not the product.
 tooling=(./conformance/... ./tools/bench/... ./protocol/internal/gencodes ./protocol/internal/genvectors)
-# These are slow too. Each of them depends on time and can use up two processors, so it runs alone.
+# Each of these depends on time and can use up two processors, so it runs alone. The tier slow is alone and together.
 alone=(./conformance/cluster ./tools/browser)
 # The tier machinery tests the suite and the simulator. It runs on virtual time, and so only computes.
 machinery=(./conformance/mutants/client ./conformance/mutants/server)
@@ -28,7 +28,7 @@ long_tests='Test(Determinism|SimulationNotices|SimulationNoticesPatches|Simulati
 long_tests+='|InterruptedMerge|HungDisk|BurstsOfRenewals|LeakOnDifferentVolumes|SnapshotOutlastsTheActiveNode)'
 # The tier quick has these packages, and all that no other list has, a new one too. The longest are first.
 quick=(./server/node ./server/sim ./client ./conformance/releases)
-# Its verdicts depend on time, so make test-all runs it apart from the others.
+# make test-all runs it in parts, each of which starts when its client is built.
 certify=./conformance/certify
 # It needs the clients of all languages, so make test-all runs it after they are built.
 faults=./conformance/cluster/faults
@@ -62,7 +62,7 @@ quick)
   ;;
 machinery) packages=${machinery[*]} ;;
 alone) packages=${alone[*]} ;;
-together)
+together | slow)
   others=$(tested "${quick[@]}" "${machinery[@]}" "${alone[@]}" $certify $faults)
   packages=$(tested "${together[@]}" "${tooling[@]}" $faults/... | grep -vxF "$others")
   ;;
@@ -87,7 +87,7 @@ end() {
 }
 trap end EXIT
 
-case $tier in alone | together | all | "$certify")
+case $tier in alone | together | slow | all | "$certify")
   go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile
   # With the commit in the binary, go vet would analyze the standard library again after each commit.
   [ "$tier" = "$certify" ] || go build -buildvcs=false -o "$TEST_PROGRAMS/" ./tools/cmd/stilevet
@@ -108,7 +108,7 @@ run() {
 }
 status=0
 case $tier in
-all) run "${alone[@]}" "$@" -p 1 || status=$? ;;
+slow | all) run "${alone[@]}" "$@" -p 1 || status=$? ;;
 machinery) run_long_tests "$@" || status=$? ;;
 esac
 # shellcheck disable=SC2086 # a word for each package
