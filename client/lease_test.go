@@ -171,6 +171,8 @@ func TestLeaseLostByTheClock(t *testing.T) {
 		c := w.client("n0:5625")
 		l := w.must(c, "k", Lease(2*time.Second))
 		ctx := l.Context()
+		// A connection that came up during the stop would check the lock, which can lower the count (SPEC.md 13.18).
+		synctest.Wait()
 		s.stop()
 		<-ctx.Done()
 		w.wantMs("lost", 1980)
