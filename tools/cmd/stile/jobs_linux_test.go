@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file is the table of what stile lock, once and lead do with a job. The scripts of users rely on
+// The files jobs_*_test.go are the table of what stile lock, once and lead do with a job. The scripts of users rely on
 // each row, so change one only to correct a wrong result. scene_linux_test.go explains the columns.
 
 var (
@@ -64,6 +64,7 @@ func jobTable() map[string]row {
 	table := map[string]row{}
 	for _, rows := range []map[string]row{
 		leftoverRows(), readerRows(), daemonRows(), signalRows(), timeRows(), watchdogRows(), groupRows(), controlCRows(), controlZRows(), wrapperRows(),
+		foregroundRows(), callerEndsRows(), sideBySideRows(),
 	} {
 		maps.Copy(table, rows)
 	}
@@ -251,6 +252,10 @@ func signalRows() map[string]row {
 				gets("got", "WINCH"), has("got", "WINCH"), send("inner", syscall.SIGCONT), gets("got", "USR1"), term,
 			},
 			gone: "inner",
+		},
+		"signal/spares-a-tee-that-ignores-it": {
+			command: "bash job", job: "exec > >(trap '' TERM; echo $BASHPID >tee.pid; tee log); trap 'sleep 0.2; echo cleaned' EXIT; sh work worker; :",
+			how: steps{term}, gone: "worker tee", then: steps{has("log", "cleaned")}, status: 143,
 		},
 		// A SIGINT from kill(1) is no Ctrl+C.
 		"signal/SIGINT-handled-at-a-prompt": {
