@@ -28,6 +28,8 @@ type running struct {
 	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
 	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
 	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock (${default})."`
+
+	SignalCommandOnly bool `help:"While the command runs, send signals to it alone and not to its child processes, as servers such as Celery and gunicorn expect. SIGKILL still goes to all processes."`
 }
 
 type lockCommand struct {
@@ -58,7 +60,7 @@ Ctrl+C interrupts the job. When the job has exited, stile releases KEY and stops
 
 Ctrl+Z suspends the job and stile, so the lease is not renewed. Type fg soon, because the job is ended before the lease expires.
 
-If you send a signal to stile, it passes the signal on to the whole job. A signal that was ignored when stile started, as under nohup, stays ignored. If you suspend only the command (kill -STOP), stile keeps the lock.
+If you send a signal to stile, it passes the signal on to the whole job, or with --signal-command-only to the command alone. A signal that was ignored when stile started, as under nohup, stays ignored. If you suspend only the command (kill -STOP), stile keeps the lock.
 
 If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is suspended or killed, a watchdog process does this. After a kill, the watchdog also releases KEY as soon as the job and its daemons have exited. Nothing can stop the job in time if the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
@@ -193,7 +195,7 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 		endAt = time.Now().Add(maxHold)
 	}
 	return job.Run(command, allLocks[*client.Lock]{lock, locks}, job.Options{
-		EndAt: endAt, Release: release,
+		EndAt: endAt, Release: release, SignalCommandOnly: k.SignalCommandOnly,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,
 		NotRenewed: func() {
 			if job.MaxGrace(shortestLease(locks)) < grace*9/10 {

@@ -36,6 +36,9 @@
 //   - On Linux the kernel sends SIGTERM to the command's group when both
 //     processes have died. In the caller's group, only the command gets it.
 //
+// With Options.SignalCommandOnly, each of them sends SIGTERM to the command alone. The rest of the
+// job gets its one SIGTERM from Run or the guard, after the command has exited.
+//
 // After the death of Run, the guard releases the lock as soon as the job is gone.
 // Run ends the guard before it returns, so the guard can't release a record that
 // the caller makes of the lock afterwards.

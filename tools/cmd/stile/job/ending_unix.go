@@ -123,7 +123,7 @@ func (r *run) terminate(killAt time.Time) {
 	r.pinJob()
 	r.guard.ending(killAt)
 	switch {
-	case r.stop.take():
+	case r.stop.take(r.job):
 		_ = r.job.ask(wholeJob, syscall.SIGTERM) // the callers report a job of another user
 	case r.left.sparesReaders() && !r.hadSIGTERM:
 		readers, _ := r.job.splitReaders(r.left.reads)

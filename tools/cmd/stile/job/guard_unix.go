@@ -150,8 +150,9 @@ func (g *guard) kill() {
 }
 
 // stopRight is the right to send the job its one SIGTERM. Many programs take a second one as the
-// order to stop at once. Run and the guard share a pair of sockets with one byte in it, and whoever
-// reads that byte sends the signal. If both processes die first, the kernel sends it, see signalAtClose.
+// order to stop at once. Run and the guard share a pair of sockets with one byte in each, and whoever
+// reads a byte sends the signal: the first socket's to the job, and the second one's to the command alone.
+// If both processes die first, the kernel sends it, see signalAtClose.
 type stopRight [2]int
 
 // stopFD is the guard's descriptor of the first socket. The second one follows.
@@ -159,24 +160,34 @@ const stopFD = releaseFD + 1
 
 func newStopRight() (stopRight, error) {
 	ends, err := socketPair()
-	if err == nil {
-		_, err = syscall.Write(ends[1], []byte{0})
+	for _, fd := range ends {
+		if err == nil {
+			_, err = syscall.Write(fd, []byte{0})
+		}
 	}
 	return ends, err
 }
 
-// take reports whether the caller is the first, and so has to send SIGTERM.
-func (s stopRight) take() bool {
+// take reports whether the caller is the first, and so has to send SIGTERM with job.ask.
+func (s stopRight) take(job *members) bool {
+	s.cancelSignalAtClose()
+	fd := s[0]
+	if job.commandOnly {
+		fd = s[1]
+	}
+	n, _ := syscall.Read(fd, make([]byte, 1))
+	return n == 1
+}
+
+func (s stopRight) cancelSignalAtClose() {
 	for _, fd := range s {
 		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NONBLOCK) // clears O_ASYNC; fails only for a closed descriptor
 	}
-	n, _ := syscall.Read(s[0], make([]byte, 1))
-	return n == 1
 }
 
 // close gives the right up, so that the kernel sends nothing to processes that stay.
 func (s stopRight) close() {
-	s.take()
+	s.cancelSignalAtClose()
 	for _, fd := range s {
 		_ = syscall.Close(fd) // nothing can be lost
 	}

@@ -41,6 +41,9 @@ type Options struct {
 	Leftover Leftover
 	// EndAt is when the command gets SIGTERM; zero means never.
 	EndAt time.Time
+	// SignalCommandOnly sends Signals and SIGTERM to the command alone, for as long as it runs.
+	// SIGKILL and the signals that suspend and resume always go to the whole job.
+	SignalCommandOnly bool
 	// Signals are passed to the whole job. Run also subscribes the channel to
 	// job control signals, so it must be buffered.
 	Signals chan os.Signal

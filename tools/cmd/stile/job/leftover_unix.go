@@ -37,6 +37,10 @@ var stopStatuses = []int{
 func (r *run) commandEnded(ws syscall.WaitStatus) {
 	r.noteControlC(ws)
 	r.exited = true
+	if r.job.commandOnly {
+		r.job.commandOnly = false
+		r.hadSIGTERM = false
+	}
 	r.out.Status = ws.ExitStatus()
 	if ws.Signaled() {
 		r.out.Status = Status(ws.Signal())
@@ -76,6 +80,8 @@ func (r *run) over() bool {
 		return true
 	case r.killed:
 		_ = r.job.signal(wholeJob, syscall.SIGKILL) // a process may have made a new group meanwhile
+	case r.ending && !r.hadSIGTERM: // only the command has had it
+		r.terminate(r.killAt)
 	case r.o.Leftover == EndThem && !r.ending:
 		return r.endLeftovers() && !r.awaitsDaemons()
 	}
@@ -117,7 +123,7 @@ func (r *run) endLeftovers() bool {
 		r.o.Warn(leftBehind)
 		r.terminate(r.graceEnd(now))
 	case len(others) > 0 && !left.sparesReaders():
-		r.askToEnd(others, r.stop.take())
+		r.askToEnd(others, r.stop.take(r.job))
 	case len(others) > 0 && now.Before(left.killAt):
 		left.readers = progress{} // they may be waiting for the others
 	case len(others) > 0:
@@ -133,7 +139,7 @@ func (r *run) endLeftovers() bool {
 		left.readers = progress{}
 		_, others = r.job.splitReaders(left.reads)
 		if len(others) > 0 {
-			r.stop.take()
+			r.stop.take(r.job)
 			r.askToEnd(others, true) // they have counted as readers, and so have had no signal
 		}
 	}

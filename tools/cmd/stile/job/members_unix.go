@@ -47,6 +47,8 @@ type members struct {
 	mark string
 	// witness is the pid of a witness in the command's own group, or 0. It is no member.
 	witness int
+	// commandOnly is Options.SignalCommandOnly, until the command is known to have exited.
+	commandOnly bool
 
 	groupEnded bool            // the number of the command's group may be reused now
 	known      map[int]process // the command's descendants at the latest search, by pid; daemons too
@@ -89,18 +91,30 @@ func (m *members) begin(pid int) error {
 
 // encode returns what the guard needs to find the same processes.
 func (m *members) encode() string {
-	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.adopter, m.mark)
+	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.adopter, m.mark, m.commandOnly)
 }
 
 // decode reads the text of encode.
 func (m *members) decode(text string) error {
-	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.adopter, &m.mark)
+	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.adopter, &m.mark, &m.commandOnly)
 	return err
 }
 
 func (m *members) isCommand(p process) bool {
 	return p.pid == m.command.pid && p.started == m.command.started
 }
+
+// commandRuns reports whether the command has not exited yet.
+func (m *members) commandRuns() bool {
+	p, err := readProcess(m.command.pid)
+	if err != nil { // the process is gone or hidden, or there is no process table
+		return syscall.Kill(m.command.pid, 0) != syscall.ESRCH
+	}
+	return m.isCommand(p) && !p.zombie
+}
+
+// firstGroup is the process group in which the command was started.
+func (m *members) firstGroup() int { return cmp.Or(m.shared, m.command.pid) }
 
 // search reads the process table, and remembers the descendants.
 func (m *members) search() {

@@ -71,9 +71,21 @@ func signalTargets(targets []int, s syscall.Signal) error {
 // stile that runs inside this job, because that stile passes the signal on. Many programs
 // take a second signal as the order to stop at once.
 func (m *members) ask(to reach, s syscall.Signal) error {
+	if m.commandOnly {
+		return m.signalCommand(to, s)
+	}
 	m.search()
 	inner := m.innerTargets()
 	return signalTargets(slices.DeleteFunc(m.targets(to), func(target int) bool { return inner[target] }), s)
+}
+
+// signalCommand is signal for the command alone.
+func (m *members) signalCommand(to reach, s syscall.Signal) error {
+	hasHadIt := to == otherGroups && groupOf(m.command.pid) == m.firstGroup()
+	if hasHadIt || !m.commandRuns() {
+		return syscall.ESRCH
+	}
+	return syscall.Kill(m.command.pid, s)
 }
 
 // withoutInnerJobs leaves out the processes that ask would leave out.

@@ -134,6 +134,10 @@ func (w *watchdog) act() bool {
 	if w.due(machineTime()) != nothingDue && !w.ending {
 		w.terminate()
 	}
+	isInCharge := w.dead || w.status == guardActed
+	if isInCharge && w.job.commandOnly && !w.job.commandRuns() {
+		w.terminateLeftovers()
+	}
 	if w.due(machineTime()) != killDue {
 		return false
 	}
@@ -150,7 +154,7 @@ func (w *watchdog) terminate() {
 		cause = "was killed while its command runs"
 	}
 	w.job.pinPresent()
-	if w.stop.take() {
+	if w.stop.take(w.job) {
 		action = "sending SIGTERM to the command"
 		_ = w.job.ask(wholeJob, syscall.SIGTERM) // a job of another user is reported below
 	}
@@ -161,6 +165,16 @@ func (w *watchdog) terminate() {
 	}
 	w.status = guardActed
 	_ = w.job.signal(wholeJob, syscall.SIGCONT) // a stopped process can't handle SIGTERM
+}
+
+// terminateLeftovers is called when a command has exited that alone has had SIGTERM.
+func (w *watchdog) terminateLeftovers() {
+	w.job.commandOnly = false
+	w.job.pinPresent()
+	isFirst := w.stop.take(w.job)
+	if isFirst {
+		_ = w.job.ask(wholeJob, syscall.SIGTERM) // there may be none
+	}
 }
 
 // leastRelease is how long the guard waits for the job's end, and then for a server, even if the

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// These rows of the table in jobs_linux_test.go are about a command that is a server.
+
+// server has a worker in its own group, and another one in a further group. All three note their signals in
+// NAME.signals, and end only by SIGKILL or when the file NAME.end appears.
+const server = `name=${1:-server}; exec >/dev/null 2>&1
+for s in HUP INT QUIT TERM USR1 USR2 ALRM WINCH; do trap "echo $s >>$name.signals" $s; done
+if [ $name = server ]; then
+	env --default-signal sh job worker &
+	env --default-signal perl -e 'setpgrp; exec @ARGV' sh job away &
+fi
+echo $$ >$name.pid
+until [ -e $name.end ]; do sleep 0.1 & wait $!; done`
+
+// With --signal-command-only, the workers get no signal but SIGKILL while the server runs.
+func commandOnlyRows() map[string]row {
+	const all = "server worker away"
+	workersHave := func(signals string) step {
+		return steps{has("worker.signals", signals), has("away.signals", signals)}.run
+	}
+	onlyServerGets := func(signal string) step {
+		return steps{gets("server.signals", signal), nothingComes, has("server.signals", signal), workersHave("")}.run
+	}
+	asked := onlyServerGets("TERM")
+	serverExits := steps{create("server.end"), ended("server")}.run
+	workersExit := steps{create("worker.end"), create("away.end"), ended("worker away")}.run
+	leftoversAreAsked := steps{gets("worker.signals", "TERM"), gets("away.signals", "TERM"), nothingComes, workersHave("TERM"), workersExit}.run
+
+	rows := map[string]row{
+		"lock": {where: []place{cron, terminal, pipeline}, how: steps{term, asked, workersExit, serverExits}},
+		"once": {stile: "once $KEY --every 1h", how: steps{term, asked, workersExit, serverExits}, status: 143},
+		"lead": {stile: "lead $KEY", how: steps{term, asked, workersExit, serverExits}},
+		"inside-another-stile": {
+			stile: "lock $KEY -- $STILE lock $KEY/inner", how: steps{term, asked, workersExit, serverExits},
+		},
+
+		// The server never exits.
+		"needs-SIGKILL/max-hold":        {flags: "--max-hold 3s --grace 1s", then: steps{asked}, status: 124},
+		"needs-SIGKILL/lost":            {flags: "--lease 4s", how: steps{softBreak}, then: steps{asked}, status: 123},
+		"needs-SIGKILL/stopped":         {flags: "--lease 4s", how: steps{stop}, then: steps{asked, cont}, status: 123},
+		"needs-SIGKILL/killed":          {flags: "--grace 1s", how: steps{kill}, then: steps{asked}, status: killed},
+		"needs-SIGKILL/then-killed":     {flags: "--grace 1s", how: steps{term, asked, kill}, then: steps{asked}, status: killed},
+		"needs-SIGKILL/second-watchdog": {flags: "--grace 1s", how: steps{replaceWatchdog, kill}, then: steps{asked}, status: killed},
+		"both-killed":                   {how: steps{killBoth, asked}, lock: stillHeld, stay: all, status: anyStatus},
+
+		// The server exits before its workers.
+		"leftover/ended":                        {how: steps{term, asked, serverExits, leftoversAreAsked}, says: []string{"sending them SIGTERM"}},
+		"leftover/killed":                       {flags: "--grace 1s", how: steps{term, asked, serverExits}, then: steps{workersHave("TERM")}},
+		"leftover/left":                         {flags: "--leftover leave", how: steps{term, asked, serverExits}, stay: "worker away", last: steps{asked}},
+		"leftover/awaited":                      {flags: "--leftover wait", how: steps{term, asked, serverExits, asked, isHeld, term, leftoversAreAsked}},
+		"leftover/max-hold":                     {flags: "--max-hold 3s --leftover leave", how: steps{asked, serverExits, leftoversAreAsked}, status: 124},
+		"leftover/of-the-watchdog":              {how: steps{kill, asked, serverExits, leftoversAreAsked}, status: killed},
+		"leftover/awaited-when-stile-is-killed": {flags: "--leftover wait", how: steps{serverExits, kill, leftoversAreAsked}, status: killed},
+		"leftover/asked-when-stile-is-killed": {
+			how: steps{serverExits, gets("worker.signals", "TERM"), gets("away.signals", "TERM"), kill, leftoversAreAsked}, status: killed,
+		},
+
+		// The terminal itself signals the server's group, as it does without stile.
+		"Ctrl+C": {
+			where: []place{terminal}, how: steps{controlC, gets("worker.signals", "INT"), nothingComes, workersExit, serverExits},
+			then: steps{has("server.signals", "INT"), has("away.signals", "")}, status: 130,
+		},
+		"Ctrl+Z": {
+			where: atAnyPrompt, caller: goesOn,
+			how: steps{controlZ, suspended("server"), suspended("worker"), suspended("away"), fg, workersExit, serverExits},
+		},
+	}
+	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGWINCH} {
+		name := unix.SignalName(s)
+		rows[name] = row{how: steps{send("stile", s), onlyServerGets(name[len("SIG"):]), workersExit, serverExits}}
+	}
+	named := map[string]row{}
+	for name, r := range rows {
+		r.flags += " --signal-command-only"
+		r.job = server
+		r.needs = "perl"
+		r.how = slices.Concat(steps{running(all)}, r.how)
+		if r.stay == "" {
+			r.gone = all
+		}
+		named["command-only/"+name] = r
+	}
+	return named
+}
