@@ -1,8 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -89,4 +92,47 @@ func commandOnlyRows() map[string]row {
 		named["command-only/"+name] = r
 	}
 	return named
+}
+
+// stile lead runs a service.
+func leadRows() map[string]row {
+	const lead = "lead $KEY"
+	const behindAHolder = "$STILE acquire $KEY --lease 1h >/dev/null; exec %s"
+	reload := steps{
+		send("stile", syscall.SIGHUP), send("stile", syscall.SIGUSR1), send("stile", syscall.SIGUSR2), send("stile", syscall.SIGALRM),
+		pause(1500 * time.Millisecond), // on a terminal, stile waits a second for a hang-up
+	}.run
+	rows := map[string]row{
+		"lead/reload-while-it-waits": {
+			stile: lead, command: "sh noting", where: []place{cron, terminal}, caller: behindAHolder,
+			how: steps{isInTheQueue, reload, takeAway, running("noting"), term}, then: steps{has("noting.signals", "TERM")},
+		},
+		"lead/reload-while-it-stops": {
+			stile: lead, command: "sh stubborn", gone: "stubborn",
+			how: steps{term, gotSIGTERM, send("stile", syscall.SIGHUP), nothingComes, create("stubborn.end")},
+		},
+		"lead/reload-that-ends-the-command": {stile: lead, command: "sh work worker", how: steps{send("stile", syscall.SIGHUP)}, gone: "worker", status: 129},
+	}
+	hangUpShell := func(s *scene) { signalTo(s.t, s.terminal.cmd.Process.Pid, syscall.SIGHUP) }
+	killShell := func(s *scene) { signalTo(s.t, s.terminal.cmd.Process.Pid, syscall.SIGKILL) }
+	for name, r := range map[string]row{
+		"SIGTERM":                   {how: steps{reload, term}},
+		"SIGQUIT":                   {how: steps{send("stile", syscall.SIGQUIT)}, status: 131},
+		"SIGHUP-for-lock":           {stile: "lock $KEY", how: steps{send("stile", syscall.SIGHUP)}, status: 129},
+		"hang-up":                   {where: atThePrompt, how: steps{hangUpShell}, status: anyStatus},
+		"hang-up-in-the-background": {where: atThePrompt, typed: "%s &", how: steps{hangUpShell}, status: anyStatus},
+		"slow-hang-up":              {where: atThePrompt, typed: "trap 'kill -HUP $!; sleep 0.1; exit' HUP; %s & wait", how: steps{hangUpShell}, status: anyStatus},
+		"death-of-the-shell":        {where: atThePrompt, how: steps{killShell}, status: anyStatus},
+	} {
+		r.stile = cmp.Or(r.stile, lead)
+		r.caller = behindAHolder
+		r.how = slices.Concat(steps{isInTheQueue}, r.how, steps{ended("stile")})
+		r.lock = stillHeld
+		rows["lead/the-wait-ends/"+name] = r
+	}
+	return rows
+}
+
+func isInTheQueue(s *scene) {
+	s.await("stile waits", func() bool { return strings.Contains(s.stile("holder", s.key, "--json").stdout, `"waiting"`) })
 }

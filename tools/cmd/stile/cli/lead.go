@@ -22,7 +22,7 @@ func (*leadCommand) Help() string {
 
     stile lead scheduler --lease 10s -- /usr/local/bin/scheduler
 
-A machine whose command has ended joins the queue again after a pause. If the command keeps exiting quickly, the pause grows from 100ms to 30s. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. If you give --value and the cluster doesn't support values yet, stile waits until the cluster is upgraded.
+A machine whose command has ended joins the queue again after a pause. If the command keeps exiting quickly, the pause grows from 100ms to 30s. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. While stile waits in the queue, it ignores them, except for the SIGHUP of a terminal that closes. If you give --value and the cluster doesn't support values yet, stile waits until the cluster is upgraded.
 
 When a leader's machine dies, the next machine takes over when the --lease expires. If only stile is killed, the next machine takes over as soon as the command has ended. A leader that is cut off from the servers ends its command before the lease expires. Each new leader gets a greater STILE_TOKEN. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced. Unless the servers run with --replication quorum, each side of a network partition can have a leader, too.
 
@@ -34,7 +34,7 @@ func (k *leadCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	signals := newRelay(a.ctx)
+	signals := newServiceRelay(a.ctx)
 	// It waits for servers, too, and somebody has to see why nobody leads.
 	c, err := a.connect(signals.ctx, a.warnings())
 	switch s := signals.got(); {
@@ -63,7 +63,7 @@ func (k *leadCommand) Run(a *app) error {
 			signals.end()
 		case runErr != nil:
 			return runErr
-		case s == syscall.SIGTERM, s == syscall.SIGINT, s == syscall.SIGQUIT, s != nil && out.Status == job.Status(s), out.Interrupted:
+		case endsService(s), s != nil && out.Status == job.Status(s), out.Interrupted:
 			ended = true
 			signals.end()
 		}

@@ -7,15 +7,19 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
 // relay passes signals to the running command. If none runs, a signal cancels the
-// context.
+// context, unless it is a reload.
 type relay struct {
 	ctx context.Context
 	end context.CancelFunc
+
+	reloads     bool // the command is a service, see isReload
+	hadTerminal bool // at the start
 
 	mu      sync.Mutex
 	command chan os.Signal // nil while none runs
@@ -26,8 +30,19 @@ type relay struct {
 // stopSignals ask a command to stop. Others, such as SIGUSR1, may only ask for a report.
 var stopSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP}
 
-func newRelay(ctx context.Context) *relay {
-	r := new(relay)
+// endsService reports whether a signal ends stile lead, whatever its command makes of it.
+func endsService(s os.Signal) bool {
+	return s == syscall.SIGTERM || s == syscall.SIGINT || s == syscall.SIGQUIT
+}
+
+func newRelay(ctx context.Context) *relay { return new(relay).start(ctx) }
+
+func newServiceRelay(ctx context.Context) *relay {
+	r := &relay{reloads: true, hadTerminal: hasTerminal()}
+	return r.start(ctx)
+}
+
+func (r *relay) start(ctx context.Context) *relay {
 	r.ctx, r.end = context.WithCancel(ctx)
 	signals := catchSignals()
 	go func() {
@@ -41,7 +56,11 @@ func newRelay(ctx context.Context) *relay {
 func (r *relay) pass(s os.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ctx.Err() == nil {
+	if r.command == nil && r.isReload(s) {
+		return
+	}
+	callsStopOff := r.reloads && endsService(r.last) && !endsService(s)
+	if r.ctx.Err() == nil && !callsStopOff {
 		r.last = s
 	}
 	if r.command == nil {
@@ -55,6 +74,34 @@ func (r *relay) pass(s os.Signal) {
 	case r.command <- s:
 	default: // the channel is full
 	}
+}
+
+// hangUpLag is how long a terminal may outlast its SIGHUP. A shell signals its jobs before it exits.
+const hangUpLag = time.Second
+
+// isReload reports whether a signal is meant for the service alone. It needs r.mu, so that no command
+// starts while it waits for a hang-up.
+func (r *relay) isReload(s os.Signal) bool {
+	if !r.reloads || endsService(s) {
+		return false
+	}
+	if s != syscall.SIGHUP || !r.hadTerminal {
+		return true
+	}
+	began := time.Now()
+	for hasTerminal() && time.Since(began) < hangUpLag {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return hasTerminal()
+}
+
+// hasTerminal reports whether this process has a controlling terminal, which a hang-up takes away.
+func hasTerminal() bool {
+	tty, err := os.Open("/dev/tty")
+	if err == nil {
+		_ = tty.Close() // nothing was written
+	}
+	return err == nil
 }
 
 // during calls run with a channel that gets the signals meanwhile. It returns
@@ -76,7 +123,7 @@ func (r *relay) during(run func(signals chan os.Signal)) bool {
 	return true
 }
 
-// got is the latest signal, nil if there was none.
+// got is the latest signal, nil if there was none. For a service, no reload replaces a signal that ends it.
 func (r *relay) got() os.Signal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
