@@ -64,7 +64,7 @@ func jobTable() map[string]row {
 	table := map[string]row{}
 	for _, rows := range []map[string]row{
 		leftoverRows(), readerRows(), daemonRows(), signalRows(), timeRows(), watchdogRows(), groupRows(), controlCRows(), controlZRows(), wrapperRows(),
-		foregroundRows(), callerEndsRows(), sideBySideRows(), commandOnlyRows(), leadRows(),
+		foregroundRows(), callerEndsRows(), sideBySideRows(), commandOnlyRows(), leadRows(), backgroundServiceRows(),
 	} {
 		maps.Copy(table, rows)
 	}

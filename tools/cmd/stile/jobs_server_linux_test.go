@@ -133,6 +133,30 @@ func leadRows() map[string]row {
 	return rows
 }
 
+// The command of stile lead exits in its first term, and runs in the second one.
+func backgroundServiceRows() map[string]row {
+	const advice = "stay in the foreground"
+	warns := []string{advice}
+	rows := map[string]row{}
+	for name, r := range map[string]row{
+		"daemon":            {job: "setsid -f sh work daemon; sh await daemon", stay: "daemon", says: warns},
+		"double-fork":       {job: "setsid sh -c 'sh work daemon &'; sh await daemon", stay: "daemon", says: warns},
+		"daemon-with-wait":  {flags: "--leftover wait", job: "setsid -f sh work daemon; sh await daemon", stay: "daemon", says: warns},
+		"fork":              {job: "sh work child & sh await child", gone: "child", says: warns},
+		"fork-with-leave":   {flags: "--leftover leave", job: "sh work child &", stay: "child", says: warns},
+		"not-with-wait":     {flags: "--leftover wait", job: "sleep 0.2 &", never: advice},
+		"not-after-a-crash": {job: "sh work child & sh await child; exit 1", gone: "child", never: advice},
+		"not-by-a-reader":   {job: "echo | (sleep 0.2; cat) &", never: advice},
+		"not-by-itself":     {job: "true", where: []place{cron, terminal, pipeline}, caller: "%s; exit", never: advice},
+	} {
+		r.stile = "lead $KEY"
+		r.job = "[ -e first ] && exec sh work second; touch first\n" + r.job
+		r.how = steps{running("second"), term}
+		rows["lead/background/"+name] = r
+	}
+	return rows
+}
+
 func isInTheQueue(s *scene) {
 	s.await("stile waits", func() bool { return strings.Contains(s.stile("holder", s.key, "--json").stdout, `"waiting"`) })
 }

@@ -22,6 +22,8 @@ func (*leadCommand) Help() string {
 
     stile lead scheduler --lease 10s -- /usr/local/bin/scheduler
 
+The command must stay in the foreground. For a server with worker processes, give --signal-command-only.
+
 A machine whose command has ended joins the queue again after a pause. If the command keeps exiting quickly, the pause grows from 100ms to 30s. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. While stile waits in the queue, it ignores them, except for the SIGHUP of a terminal that closes. If you give --value and the cluster doesn't support values yet, stile waits until the cluster is upgraded.
 
 When a leader's machine dies, the next machine takes over when the --lease expires. If only stile is killed, the next machine takes over as soon as the command has ended. A leader that is cut off from the servers ends its command before the lease expires. Each new leader gets a greater STILE_TOKEN. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced. Unless the servers run with --replication quorum, each side of a network partition can have a leader, too.
@@ -66,6 +68,9 @@ func (k *leadCommand) Run(a *app) error {
 		case endsService(s), s != nil && out.Status == job.Status(s), out.Interrupted:
 			ended = true
 			signals.end()
+		case out.LeftProcesses && out.Status == 0 && !out.Lost:
+			a.warn("warning: the command has exited and left a process in the background. A service that makes itself a daemon runs without the lock, " +
+				"and every candidate starts it again and again: give it its option to stay in the foreground, such as --foreground or nginx -g 'daemon off;'")
 		}
 		return fmt.Errorf("the command has ended with status %d", out.Status)
 	}, client.Lease(k.Lease), client.Value(k.Value))

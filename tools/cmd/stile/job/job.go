@@ -68,6 +68,10 @@ type Outcome struct {
 	Lost   bool // the lease was lost, or about to be; the command was ended for it
 	TimeUp bool // it ran until Options.EndAt, and was told to end
 
+	// LeftProcesses means that the command has exited before a process of its own, which Run
+	// has then ended or left running. Daemons count too.
+	LeftProcesses bool
+
 	// Interrupted means that the command got Ctrl+C, whatever it made of that.
 	Interrupted bool
 	// CallerMissedIt means that the command had the terminal to itself at the time.

@@ -103,7 +103,20 @@ func (r *run) settle() bool {
 	return true
 }
 
-const leftBehind = "the command has ended and left processes behind: sending them SIGTERM, see --leftover"
+func (r *run) reportLeftovers() {
+	r.out.LeftProcesses = true
+	r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
+}
+
+// noteSurvivors is called when Run waits for nothing more.
+func (r *run) noteSurvivors() {
+	if r.o.Leftover == LeaveThem {
+		r.job.search() // the other choices have just searched
+	}
+	if r.job.knows(func(p process) bool { return !p.zombie && !p.isGuard }) {
+		r.out.LeftProcesses = true
+	}
+}
 
 // endLeftovers is polled for EndThem, and reports whether only idle readers are left. Readers get to
 // finish their input, which ends when the other leftovers have ended.
@@ -120,7 +133,7 @@ func (r *run) endLeftovers() bool {
 		r.terminate(left.killAt)
 	case len(readers) == 0 && !r.job.live():
 	case len(readers) == 0, len(others) == 0 && left.idle && !r.readersMayStay():
-		r.o.Warn(leftBehind)
+		r.reportLeftovers()
 		r.terminate(r.graceEnd(now))
 	case len(others) > 0 && !left.sparesReaders():
 		r.askToEnd(others, r.stop.take(r.job))
@@ -162,7 +175,7 @@ func (l *leftovers) reads(pid int) bool {
 
 // askToEnd begins the grace period of the leftovers that are no readers.
 func (r *run) askToEnd(others []process, needSIGTERM bool) {
-	r.o.Warn(leftBehind)
+	r.reportLeftovers()
 	r.left.killAt = r.graceEnd(r.update())
 	if needSIGTERM {
 		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
