@@ -104,6 +104,7 @@ type app struct {
 	Streams
 	log   *logqueue.Queue // behind Err
 	line  []string        // the command line
+	given map[string]int  // how often it has each flag
 	ctx   context.Context
 	model *kong.Application
 	exit  func(int) // exits at once
@@ -256,7 +257,7 @@ func run(args []string, s Streams, log *logqueue.Queue) (status int, err error) 
 		fmt.Fprintf(s.Err, "See %s.\n", help)
 		return ExitFailure, err
 	}
-	a := &app{Globals: c.Globals, Streams: s, log: log, line: args, ctx: context.Background(), model: parser.Model, exit: os.Exit}
+	a := &app{Globals: c.Globals, Streams: s, log: log, line: args, given: givenFlags(command), ctx: context.Background(), model: parser.Model, exit: os.Exit}
 	a.warnOfDoubts(command)
 	err = command.Run(a)
 	if err == nil {

@@ -12,14 +12,21 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// warnOfDoubts warns of a command line that is valid, and probably does not do what was meant.
-func (a *app) warnOfDoubts(command *kong.Context) {
+func givenFlags(command *kong.Context) map[string]int {
 	given := map[string]int{}
 	for _, p := range command.Path {
-		switch {
-		case p.Flag != nil:
+		if p.Flag != nil {
 			given[p.Flag.Name]++
-		case p.Positional != nil && p.Positional.Name == "key":
+		}
+	}
+	return given
+}
+
+// warnOfDoubts warns of a command line that is valid, and probably does not do what was meant.
+func (a *app) warnOfDoubts(command *kong.Context) {
+	given := a.given
+	for _, p := range command.Path {
+		if p.Positional != nil && p.Positional.Name == "key" {
 			if key := p.Positional.Target.String(); looksLikeAnother(key) {
 				a.warn("warning: the key %+q is not UTF-8, or has an invisible character: it is another lock than the key that looks the same", key)
 			}

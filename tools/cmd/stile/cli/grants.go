@@ -271,7 +271,7 @@ type keepCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*keepCommand) Help() string {
-	return `The new lease starts now, and replaces whatever was left of the old lease. An expired lease can't be renewed: the exit status is 123.`
+	return `The new lease starts now, and replaces whatever was left of the old lease. Without --lease, stile warns if it sees that the default has shortened the lease. An expired lease can't be renewed: the exit status is 123.`
 }
 
 func (k *keepCommand) Run(a *app) error {
@@ -283,6 +283,7 @@ func (k *keepCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
+	warnIfShortened := k.lookAtLease(a, c)
 	// The lock is not released here: keep only renews it.
 	var lock *client.Lock
 	err = a.deliver(func(ctx context.Context) (err error) {
@@ -293,6 +294,7 @@ func (k *keepCommand) Run(a *app) error {
 		return err
 	}
 	a.warnIfCut(lock, k.Lease)
+	warnIfShortened()
 	if k.JSON {
 		_, err = printGrant(func() error { return a.json(grantOf(lock)) }, lock.Expires(), nil)
 	}
