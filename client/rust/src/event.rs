@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::machine::Time;
+use crate::machine::{Heard, Time};
 use crate::shared::Shared;
 use crate::{Error, ErrorKind, Lock};
 
@@ -50,6 +50,17 @@ impl Event {
         Self { key: Some(Arc::clone(key)), token: Some(token), ..Self::new(kind, duration) }
     }
 
+    /// Takes the report of a lock's hold over from the machine, if the hook is still owed one.
+    pub(crate) fn take_hold(lock: &Lock, now: Time) -> Option<Self> {
+        let mut notes = lock.ticket.notes();
+        if notes.heard != Heard::Wait {
+            return None;
+        }
+        notes.heard = Heard::Hold;
+        let duration = now.saturating_sub(notes.granted_at);
+        Some(Self::of_lock(EventKind::Hold, &lock.key, lock.token(), duration))
+    }
+
     pub(crate) fn loss(key: &Arc<str>, token: u64, error: &Error) -> Self {
         let event = Self::of_lock(EventKind::Loss, key, token, Duration::ZERO);
         Self { error: Some(error.clone()), ..event }
@@ -79,12 +90,21 @@ impl Wait {
             Err(error) => return self.fail(error.clone()),
         };
         self.key = None;
-        let duration = self.shared.now() - self.began;
+        let now = self.shared.now();
+        let duration = now - self.began;
         let granted =
             |lock: &Lock| Event::of_lock(EventKind::Wait, &lock.key, lock.token(), duration);
         self.shared.reports.report(locks.iter().map(granted));
         // Only now may a loss or a hold follow.
-        self.shared.input(|machine| locks.iter().for_each(|lock| machine.observe(lock.id)));
+        for lock in locks {
+            let mut notes = lock.ticket.notes();
+            if now < notes.held_until {
+                notes.heard = Heard::Wait;
+            } else {
+                drop(notes);
+                self.shared.input(|machine| machine.observe(lock.id()));
+            }
+        }
     }
 
     fn fail(&mut self, error: Error) {

@@ -9,7 +9,7 @@ use super::ms;
 use crate::{Client, Event, Lock, Result};
 
 /// Returns a client, and a function that takes its events, with durations in whole seconds.
-async fn start(fast_release: bool) -> (Cluster, Client, impl Fn() -> String) {
+pub async fn start(fast_release: bool) -> (Cluster, Client, impl Fn() -> String) {
     let (cluster, _) = Cluster::start().await;
     let heard = Arc::new(Mutex::new(Vec::new()));
     let events = Arc::clone(&heard);

@@ -6,6 +6,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::Cluster;
+use super::inbox::crowd;
 use super::{Dice, HOUR, ms};
 use crate::{Client, ErrorKind};
 
@@ -15,12 +16,13 @@ async fn no_holder_is_wrong_and_no_lock_is_left() {
     let mut grants = 0;
     for seed in 0..seeds {
         println!("seed {seed}");
-        grants += simulate(seed).await;
+        grants += simulate(seed, false).await;
+        grants += simulate(seed, true).await;
     }
-    assert!(grants > 10 * seeds, "only {grants} grants");
+    assert!(grants > 20 * seeds, "only {grants} grants");
 }
 
-async fn simulate(seed: u64) -> u64 {
+async fn simulate(seed: u64, uses_inbox: bool) -> u64 {
     let mut dice = Dice(seed);
     let (cluster, client) = Cluster::start().await;
     cluster.state().latency = ms(1 + dice.roll(40));
@@ -28,7 +30,13 @@ async fn simulate(seed: u64) -> u64 {
     let lease = if seed.is_multiple_of(2) { ms(500) } else { HOUR };
     let mut callers = JoinSet::new();
     for step in 0..80 {
-        callers.spawn(call(cluster.clone(), client.clone(), lease, Dice(dice.roll(1 << 30))));
+        callers.spawn(call(
+            cluster.clone(),
+            client.clone(),
+            lease,
+            Dice(dice.roll(1 << 30)),
+            uses_inbox,
+        ));
         sleep(ms(dice.roll(40))).await;
         let server = 1 + dice.roll(3) as u16;
         match dice.roll(12) {
@@ -46,7 +54,16 @@ async fn simulate(seed: u64) -> u64 {
 }
 
 /// Acquires a key and holds it for a while. Returns whether it was granted.
-async fn call(cluster: Cluster, client: Client, lease: Duration, mut dice: Dice) -> bool {
+async fn call(
+    cluster: Cluster,
+    client: Client,
+    lease: Duration,
+    mut dice: Dice,
+    uses_inbox: bool,
+) -> bool {
+    if uses_inbox {
+        crowd(&client);
+    }
     let key = format!("key/{}", dice.roll(3));
     if dice.roll(8) == 0 {
         let all = client.acquire_all(["key/3", "key/4", &key]).lease(lease);
@@ -77,6 +94,10 @@ async fn call(cluster: Cluster, client: Client, lease: Duration, mut dice: Dice)
     for _ in 0..dice.roll(50) {
         assert!(!lock.is_held() || cluster.holder(&key) == Some(lock.token()), "{lock:?}");
         sleep(ms(17)).await;
+    }
+    if uses_inbox {
+        crowd(&client);
+        _ = timeout(ms(dice.roll(3) * 20), lock.release()).await;
     }
     true
 }

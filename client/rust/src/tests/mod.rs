@@ -12,6 +12,7 @@ mod environment;
 mod events;
 mod failover;
 mod faults;
+mod inbox;
 mod leases;
 mod lifelines;
 mod losses;

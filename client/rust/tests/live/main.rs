@@ -5,6 +5,7 @@ mod blocked;
 mod blocking;
 mod children;
 mod closing;
+mod crowds;
 mod exit;
 mod fence;
 mod programs;
