@@ -219,7 +219,9 @@ impl Conn {
         self.requests += 1;
         self.unanswered += 1;
         self.waiting += usize::from(command.may_wait());
-        let requests = self.pending.entry(Arc::clone(&key)).or_default();
+        // Most keys have one request, and the first push would reserve four.
+        let requests =
+            self.pending.entry(Arc::clone(&key)).or_insert_with(|| VecDeque::with_capacity(1));
         let older = requests.len();
         requests.push_back(Request {
             owner,

@@ -416,6 +416,8 @@ impl Delivery {
 }
 
 impl Operation for Delivery {
+    type Stored = Self;
+
     fn table(machine: &mut Machine) -> &mut IdMap<Self> {
         &mut machine.deliveries
     }

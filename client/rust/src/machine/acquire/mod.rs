@@ -107,7 +107,7 @@ pub(super) struct Acquire {
     /// For that question: the call that waits.
     explains: Option<Id>,
     /// Is set while the acquire is a try for one of several keys.
-    set: Option<Set>,
+    set: Option<Box<Set>>,
     state: State,
     /// The state as the order of the key's calls knows it.
     place: Place,
@@ -533,6 +533,8 @@ impl Acquire {
 }
 
 impl Operation for Acquire {
+    type Stored = Self;
+
     fn table(machine: &mut Machine) -> &mut IdMap<Self> {
         &mut machine.acquires
     }
