@@ -6,6 +6,8 @@ use std::sync::Arc;
 use super::Id;
 use super::conn::{ConnId, Position};
 
+const MAX_SPARE: usize = 64;
+
 /// Where an acquire is.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Place {
@@ -88,11 +90,16 @@ pub(super) struct Order {
     pub unsent: usize,
     /// Acquires whose turn may have come.
     pub ready: BTreeSet<Id>,
+    /// Empty entries, whose sets keep their memory for the next key.
+    spare: Vec<Calls>,
 }
 
 impl Order {
     pub fn moved(&mut self, key: &Arc<str>, id: Id, from: Place, to: Place) {
-        let calls = self.keys.entry(Arc::clone(key)).or_default();
+        let calls = self
+            .keys
+            .entry(Arc::clone(key))
+            .or_insert_with(|| self.spare.pop().unwrap_or_default());
         match from {
             Place::Unsent => self.unsent -= usize::from(calls.unsent.remove(&id)),
             Place::Sent(position) => {
@@ -112,7 +119,14 @@ impl Order {
         }
         self.ready.extend(calls.unsent.first().filter(|&&first| first > id));
         if calls.is_empty() {
-            self.keys.remove(key);
+            self.remove(key);
+        }
+    }
+
+    fn remove(&mut self, key: &str) {
+        let calls = self.keys.remove(key);
+        if self.spare.len() < MAX_SPARE {
+            self.spare.extend(calls.map(|calls| Calls { declined: None, ..calls }));
         }
     }
 
@@ -129,7 +143,11 @@ impl Order {
     }
 
     pub fn delivery_began(&mut self, key: &Arc<str>, id: Id, is_release: bool) {
-        self.keys.entry(Arc::clone(key)).or_default().deliveries.insert((is_release, id));
+        self.keys
+            .entry(Arc::clone(key))
+            .or_insert_with(|| self.spare.pop().unwrap_or_default())
+            .deliveries
+            .insert((is_release, id));
     }
 
     pub fn delivery_ended(&mut self, key: &str, id: Id, is_release: bool) {
@@ -137,7 +155,7 @@ impl Order {
         calls.deliveries.remove(&(is_release, id));
         self.ready.extend(calls.unsent.first());
         if calls.is_empty() {
-            self.keys.remove(key);
+            self.remove(key);
         }
     }
 }
