@@ -583,6 +583,10 @@ func controlZRows() map[string]row {
 			command: "bash job", job: "trap 'kill -STOP $$' TSTP; echo $$ >top.pid; until read -rt 0.05 line; do :; done", where: []place{terminal},
 			how: steps{controlZ, suspended("top"), fg, resumed("top"), press("q\n")}, gone: "top",
 		},
+		"Ctrl+Z/by-the-job-itself": {
+			job: "kill -TSTP 0", where: []place{terminal, redirected}, caller: goesOn,
+			how: steps{shows("Stopped"), returns(128 + int(syscall.SIGTSTP)), fg}, last: steps{has("went-on", "0")},
+		},
 		"Ctrl+Z/leftover": {
 			flags: "--leftover wait", job: "echo $$ >command.pid; sh work leftover &", where: atAnyPrompt,
 			how:  steps{reaped("command"), afterASearch, controlZ, suspended("leftover"), fg, resumed("leftover"), send("leftover", syscall.SIGTERM)},
