@@ -68,7 +68,7 @@ func commandOnlyRows() map[string]row {
 
 		// The terminal itself signals the server's group, as it does without stile.
 		"Ctrl+C": {
-			where: []place{terminal}, how: steps{controlC, gets("worker.signals", "INT"), nothingComes, workersExit, serverExits},
+			where: atAnyPrompt, caller: goesOn, how: steps{controlC, gets("worker.signals", "INT"), nothingComes, workersExit, serverExits},
 			then: steps{has("server.signals", "INT"), has("away.signals", "")}, status: 130,
 		},
 		"Ctrl+Z": {
