@@ -18,11 +18,12 @@ func foregroundRows() map[string]row {
 	const looks = "set -- $(cat /proc/$$/stat); if [ $5 = $8 ]; then echo front; else echo back; fi >ground"
 	inFront := steps{has("ground", "front")}
 	return map[string]row{
-		"foreground/typed":                           {job: looks, where: atAnyPrompt, then: inFront},
-		"foreground/redirected-input":                {job: looks, where: atThePrompt, typed: "%s <job", then: inFront},
-		"foreground/in-a-script":                     {job: looks, where: onATerminal, caller: goesOn, then: inFront},
-		"foreground/in-a-script-that-ignores-SIGINT": {job: looks, where: onATerminal, caller: "trap '' INT; " + goesOn, then: inFront},
-		"foreground/not-if-redirected-in-a-script":   {job: looks, where: []place{redirected}, caller: goesOn, then: steps{has("ground", "back")}},
+		"foreground/typed":                              {job: looks, where: atAnyPrompt, then: inFront},
+		"foreground/redirected-input":                   {job: looks, where: atThePrompt, typed: "%s <job", then: inFront},
+		"foreground/in-a-script":                        {job: looks, where: onATerminal, caller: goesOn, then: inFront},
+		"foreground/in-a-script-that-ignores-SIGINT":    {job: looks, where: onATerminal, caller: "trap '' INT; " + goesOn, then: inFront},
+		"foreground/not-if-redirected-in-a-script":      {job: looks, where: []place{redirected}, caller: goesOn, then: steps{has("ground", "back")}},
+		"foreground/in-a-script-that-ignores-both-keys": {job: looks, where: onATerminal, caller: "trap '' INT QUIT; " + goesOn, then: inFront},
 		"foreground/after-fg": {
 			job: "sh work worker & wait; " + looks, where: atAnyPrompt, gone: "worker", then: inFront,
 			how: steps{controlZ, suspended("worker"), fg, resumed("worker"), send("worker", syscall.SIGTERM)},
