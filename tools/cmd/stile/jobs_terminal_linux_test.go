@@ -67,6 +67,7 @@ func callerEndsRows() map[string]row {
 	for name, script := range map[string]string{
 		"nohup":            "nohup %s >log 2>&1 &",
 		"with-job-control": "set -m; %s &",
+		"nested":           "$STILE lock $KEY/outer -- %s &",
 		"with-a-pipe":      "%s | cat &",
 	} {
 		rows["caller-ends/start-script/"+name] = row{job: asksLater, where: atThePrompt, caller: script, how: steps{returns(0), letJobEnd}, then: failed}
