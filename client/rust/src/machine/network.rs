@@ -21,8 +21,12 @@ impl Machine {
     }
 
     pub fn has_output(&self) -> bool {
-        let mut conns = self.pool.endpoints.iter().filter_map(|endpoint| endpoint.conn.as_ref());
-        conns.any(|conn| !conn.output.is_empty())
+        self.output_len() > 0
+    }
+
+    pub fn output_len(&self) -> usize {
+        let conns = self.pool.endpoints.iter().filter_map(|endpoint| endpoint.conn.as_ref());
+        conns.map(|conn| conn.output.len()).sum()
     }
 
     /// Whether the driver has more to do before the next deadline than to write.
