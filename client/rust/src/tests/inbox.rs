@@ -264,3 +264,19 @@ async fn failed_releases_are_reported_before_their_callers_wake_up() {
     sleep(ms(10)).await;
     assert_eq!(*story.lock().unwrap(), ["loss", "loss", "woken", "woken"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn work_under_a_detached_lock_goes_on_until_the_client_has_finished() {
+    let (_cluster, client) = Cluster::start().await;
+    let outstanding = client.acquire("outstanding").lease(HOUR).await.unwrap();
+    let request = client.acquire("door").lease(ms(100));
+    let block = tokio::spawn(request.run(async move |lock| {
+        sleep(ms(1)).await;
+        lock.detach()?;
+        client.close().await;
+        sleep(ms(500)).await;
+        drop(outstanding);
+        pending::<Result<()>>().await
+    }));
+    assert_eq!(kind(takes(500, block).await.unwrap()), ErrorKind::Closed);
+}
