@@ -17,7 +17,7 @@ pub enum EventKind {
     /// A lock has ended in any way. Each lock has exactly one, with the time since its grant.
     Hold,
     /// A lock was lost, or a release that nobody waits for has failed. It comes before the lock's
-    /// `Hold`, unless only the answer to the release tells.
+    /// `Hold`, unless the client learns of it during the release.
     Loss,
     /// A lost connection is back. The duration is that of the outage.
     Reconnect,
