@@ -73,7 +73,7 @@ func commandOnlyRows() map[string]row {
 		},
 		"Ctrl+Z": {
 			where: atAnyPrompt, caller: goesOn,
-			how: steps{controlZ, suspended("server"), suspended("worker"), suspended("away"), fg, workersExit, serverExits},
+			how: steps{controlZ, suspended("server"), suspended("worker"), suspended("away"), suspended("stile"), fg, workersExit, serverExits},
 		},
 	}
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGWINCH} {
