@@ -458,7 +458,7 @@ func controlCRows() map[string]row {
 			how: steps{controlC}, gone: "worker", status: 130, last: steps{callerStops},
 		},
 		// bash waits for timeout, which is in another group.
-		"Ctrl+C/another-group": {command: "bash job", job: underTimeout, where: atAnyPrompt, how: steps{controlC}, gone: "worker", status: 130},
+		"Ctrl+C/another-group": {command: "bash job", job: underTimeout, where: atAnyPrompt, how: steps{awaitedByParent("worker"), controlC}, gone: "worker", status: 130},
 		"Ctrl+C/leftover": {
 			flags: "--leftover wait", job: "echo $$ >command.pid; env --default-signal=INT sh work leftover &", where: atAnyPrompt, caller: goesOn,
 			how: steps{ended("command"), nothingComes, controlC}, gone: "leftover", status: 130, last: steps{callerStops},
@@ -494,12 +494,12 @@ func controlCRows() map[string]row {
 		},
 		"Ctrl+C/under-timeout": {
 			command: "timeout 1h sh work worker", where: atAnyPrompt, caller: goesOn,
-			how: steps{controlC}, gone: "worker", status: 130, last: steps{callerStops},
+			how: steps{awaitedByParent("worker"), controlC}, gone: "worker", status: 130, last: steps{callerStops},
 		},
 		// This SIGINT can't be told from that of `timeout -s INT`.
 		"Ctrl+C/handled-under-timeout": {
 			command: "timeout 1h sh noting", where: []place{terminal}, caller: goesOn,
-			how: steps{controlC}, gone: "noting", last: steps{has("went-on", "0")},
+			how: steps{awaitedByParent("noting"), controlC}, gone: "noting", last: steps{has("went-on", "0")},
 		},
 		"Ctrl+C/leftover-of-timeout": {
 			flags: "--leftover wait", command: "timeout 1h sh job", job: "echo $PPID >command.pid; env --default-signal=INT sh work leftover &",

@@ -344,6 +344,20 @@ func resumed(name string) step {
 	return func(s *scene) { s.await(name+" goes on", func() bool { return !stopped(s.pid(name)) }) }
 }
 
+// awaitedByParent waits until the parent of a process sleeps. If a signal comes before its fork has
+// returned, timeout(1) exits with 128+N, and neither waits for its command nor dies of the signal.
+func awaitedByParent(name string) step {
+	return func(s *scene) {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.pid(name)))
+		noError(s.t, err)
+		parent := regexp.MustCompile(`PPid:\s+(\d+)`).FindSubmatch(status)[1]
+		s.await("the parent of "+name+" sleeps", func() bool {
+			stat, _ := os.ReadFile(fmt.Sprintf("/proc/%s/stat", parent))
+			return strings.Contains(string(stat), ") S ")
+		})
+	}
+}
+
 // shows waits for a text on the terminal, behind the one that it has found last.
 func shows(text string) step { return func(s *scene) { s.terminal.expect(text) } }
 
