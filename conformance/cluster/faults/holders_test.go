@@ -92,7 +92,7 @@ type trial struct {
 	plan   plan
 	name   string // a language, or callers.CommandCaller
 	node   *rig.Single
-	stderr *terminal // of the holder
+	stderr *output // of the holder
 	holder victim
 	rival  *client.Client // has no fault, and wants the holder's keys
 
@@ -106,7 +106,7 @@ func newTrial(t *testing.T, p plan, name string) *trial {
 	rival, err := client.Dial(t.Context(), node.Addr, client.RetryFor(patience), client.Logger(slog.New(slog.DiscardHandler)))
 	ok(t, err)
 	t.Cleanup(func() { _ = rival.Close() }) // always nil
-	return &trial{t: t, plan: p, name: name, node: node, stderr: openTerminal(t), rival: rival}
+	return &trial{t: t, plan: p, name: name, node: node, stderr: openStderr(t, name), rival: rival}
 }
 
 // startHolder starts the holder's process, which knows only this address.

@@ -38,7 +38,7 @@ type libraryVictim struct {
 	killed  sync.Once
 }
 
-func openLibraryVictim(t *testing.T, command, addr string, stderr *terminal) *libraryVictim {
+func openLibraryVictim(t *testing.T, command, addr string, stderr *output) *libraryVictim {
 	session, err := testee.Open(t.Context(), testee.Command("exec 2>"+stderr.path+"; "+command), callers.NoTranscript{})
 	ok(t, err)
 	v := &libraryVictim{t: t, session: session}
@@ -102,7 +102,7 @@ func (v *libraryVictim) kill() { v.killed.Do(v.session.Crash) }
 type commandVictim struct {
 	t             *testing.T
 	program, addr string
-	stderr        *terminal
+	stderr        *output
 
 	process *rig.Process
 	toldAt  atomic.Pointer[time.Time]
