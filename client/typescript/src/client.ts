@@ -2,8 +2,7 @@ import { randomBytes } from "node:crypto";
 import { inspect } from "node:util";
 import { Acquire, type Wait } from "./acquire.js";
 import { parseAddresses } from "./address.js";
-import { monotonic, sleep } from "./clock.js";
-import { defaultLog, defaultLogWritten } from "./default-log.js";
+import { monotonic, nextTick, sleep } from "./clock.js";
 import { Driver } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
 import { type Environment, readEnvironment } from "./environment.js";
@@ -27,7 +26,7 @@ import { LEASE_DECIDES } from "./lifeline.js";
 import { whyNoLifelines } from "./lifeline-socket.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
-import { logSafely } from "./log.js";
+import { defaultLog, logSafely } from "./log.js";
 import { misspeltWarnings } from "./misspelt.js";
 import { Job, type OnceResult } from "./once.js";
 import {
@@ -733,7 +732,8 @@ export class Client implements AsyncDisposable {
 			await within(RESIGN_WITHIN, Promise.allSettled(this.#terms));
 		}
 		await this.#driver.close();
-		await defaultLogWritten();
+		// Node prints a process warning in the next tick, and the caller may exit as soon as this call returns.
+		await new Promise((resolve) => nextTick(resolve));
 	}
 
 	[Symbol.asyncDispose](): Promise<void> {

@@ -1,9 +1,21 @@
 /** The log of one client (SPEC.md 13.34). */
+import { debuglog } from "node:util";
 import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Level } from "./conn.js";
 import { SimilarWarnings } from "./similar.js";
 
 export type Log = (level: Level, message: string) => void;
+
+const debug = debuglog("stile-lock");
+
+/** It needs no queue, because Node keeps the lines for an ordinary full pipe in memory. */
+export const defaultLog: Log = (level, message) => {
+	if (level === "warn") {
+		process.emitWarning(message, "StileWarning");
+	} else {
+		debug("%s", message);
+	}
+};
 
 /** A logger that throws or rejects must not cost a lock, or end the process. */
 export function logSafely(log: Log, level: Level, message: string): void {

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Client, connect, type Lock } from "../src/index.js";
@@ -16,6 +16,7 @@ import { startTestServer } from "../src/testing.js";
 
 const patient = { connectTimeoutMs: 30_000, retryForMs: 60_000 };
 const source = (name: string) => JSON.stringify(new URL(`../src/${name}.js`, import.meta.url).href);
+const run = (code: string) => promisify(execFile)(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
 const acquireMany = (locks: Client, count: number) =>
 	Promise.all(Array.from({ length: count }, (_, i) => locks.acquire(`k${i}`)));
 
@@ -59,7 +60,7 @@ test("a program that ends prints the count, also of warnings after the closing",
 		const held = await Promise.all(Array.from({ length: 15 }, (_, i) => locks.acquire("k" + i)));
 		await locks.close();
 		await Promise.all(held.map((lock) => lock[Symbol.asyncDispose]()));`;
-	const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
+	const { stderr } = await run(code);
 	assert.equal(stderr.match(/StileWarning: lock "k\d+" was lost/g)?.length, 10);
 	assert.match(stderr, /StileWarning: 5 similar warnings were left out: a release failed\n$/);
 });
@@ -91,69 +92,65 @@ test("the work of every lost lock is told before the hook or the log runs", asyn
 	assert.deepEqual(untold.slice(0, 6), [0, 0, 0, 0, 0, 0]);
 });
 
-const skip = process.platform !== "linux" && "only Linux tells whether a pipe blocks";
+test("a program that exits right after the closing prints the count", async () => {
+	await using server = await startTestServer();
+	const code = `
+		import { connect } from ${source("index")};
+		const locks = connect("${server.address}", { ...${JSON.stringify(patient)}, onEvent() { throw "broken"; } });
+		for (let i = 0; i < 6; i++) await locks.lock("door", () => {});
+		await locks.close();
+		process.exit();`;
+	const { stderr } = await run(code);
+	assert.match(stderr, /StileWarning: 2 similar warnings were left out: onEvent failed\n$/);
+});
 
-/** Runs code whose stderr is a full pipe that blocks. Returns what it prints first, and a function that reads its warnings. */
-async function withFullPipe(t: TestContext, code: string) {
+const skip = process.platform !== "linux" && "it needs the pipes and the /proc of Linux";
+
+test("a warning doesn't change the mode of stderr, which a child may share", { skip }, async () => {
+	await using server = await startTestServer();
+	const code = `
+		import { spawnSync } from "node:child_process";
+		import { readFileSync } from "node:fs";
+		import { connect } from ${source("index")};
+		const flags = () => /flags.*/.exec(readFileSync("/proc/self/fdinfo/2", "latin1"))[0];
+		process.stderr; // Node makes the pipe non-blocking
+		spawnSync("true", { stdio: "inherit" }); // and a child makes it block again
+		const before = flags();
+		process.once("warning", () => console.log(flags() === before ? "unchanged" : "changed"));
+		const locks = connect("${server.address}", { ...${JSON.stringify(patient)}, onEvent() { throw "broken"; } });
+		await locks.lock("door", () => {});
+		await locks.close();`;
+	const { stdout } = await run(code);
+	assert.equal(stdout, "unchanged\n");
+});
+
+test("an ordinary full pipe on stderr stops neither the event loop nor the closing", { skip, timeout: 60_000 }, async (t) => {
+	await using server = await startTestServer();
 	const folder = mkdtempSync(join(tmpdir(), "stile-log-"));
 	t.after(() => rmSync(folder, { recursive: true }));
 	const path = join(folder, "stderr");
 	execFileSync("mkfifo", [path]);
 	const pipe = openSync(path, "r+");
-	const program = `
-		import { spawnSync } from "node:child_process";
-		import { readFileSync, readSync, writeSync } from "node:fs";
-		import { setImmediate } from "node:timers/promises";
-		import { defaultLog } from ${source("default-log")};
+	const code = `
+		import { writeSync } from "node:fs";
 		import { connect } from ${source("index")};
 		process.stderr; // Node makes the pipe non-blocking
 		try {
 			for (;;) writeSync(2, "-".repeat(4096));
 		} catch {}
-		spawnSync("true", { stdio: "inherit" }); // and a child makes it block again
-		${code}`;
-	const child = spawn(process.execPath, ["--input-type=module", "-e", program], { stdio: ["ignore", "pipe", pipe] });
+		const locks = connect("${server.address}", { ...${JSON.stringify(patient)}, onEvent({ kind }) { throw kind; } });
+		await locks.lock("door", (lock) => lock.keep());
+		await locks.close();
+		console.log("closed");`;
+	const child = spawn(process.execPath, ["--input-type=module", "-e", code], { stdio: ["ignore", "pipe", pipe] });
 	t.after(() => child.kill("SIGKILL"));
 	const [said] = await once(child.stdout as Readable, "data");
-	const warnings = async () => {
-		const reader = createReadStream(path, { fd: openSync(path, "r") });
-		closeSync(pipe);
-		return (await text(reader)).match(/(?<=StileWarning: ).*/g);
-	};
-	return { said: String(said), warnings };
-}
+	assert.equal(String(said), "closed\n");
 
-test("a full pipe on stderr stops neither the event loop nor the closing", { skip, timeout: 60_000 }, async (t) => {
-	await using server = await startTestServer();
-	const code = `
-		const flags = () => /flags.*/.exec(readFileSync("/proc/self/fdinfo/2", "latin1"))[0];
-		const locks = connect("${server.address}", ${JSON.stringify(patient)});
-		const before = flags();
-		for (let i = 0; i < 1006; i++) {
-			defaultLog("warn", "line " + i);
-			await setImmediate();
-		}
-		await locks.lock("door", () => {});
-		await locks.close();
-		console.log(flags() === before ? "closed" : "stderr has changed");`;
-	const { said, warnings } = await withFullPipe(t, code);
-	assert.equal(said, "closed\n");
-	assert.deepEqual(await warnings(), [...Array.from({ length: 1001 }, (_, i) => `line ${i}`), "5 log lines were dropped"]);
-});
-
-test("a pipe that takes one line and is full again doesn't stop the event loop", { skip, timeout: 60_000 }, async (t) => {
-	const lines = ["a".repeat(3000), "b".repeat(3000)];
-	const code = `
-		for (const line of ${JSON.stringify(lines)}) {
-			defaultLog("warn", line);
-			await setImmediate();
-		}
-		readSync(2, Buffer.alloc(4096));
-		for (let i = 0; i < 10; i++) await setImmediate();
-		console.log("runs");`;
-	const { said, warnings } = await withFullPipe(t, code);
-	assert.equal(said, "runs\n");
-	assert.deepEqual(await warnings(), lines);
+	const reader = createReadStream(path, { fd: openSync(path, "r") });
+	closeSync(pipe);
+	const printed = await text(reader);
+	assert.deepEqual(printed.match(/(?<=StileWarning: ).*/g), ["onEvent failed: wait", "onEvent failed: hold"]);
 });
 
 test("the log gets the error of a leader's work, also while it stops, but not the request to stop", async () => {
