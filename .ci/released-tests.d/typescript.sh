@@ -1,5 +1,13 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets root and work
 
+# redirect_moved_modules gives the copy of the client a file for each private module that has moved.
+redirect_moved_modules() {
+  local old new
+  while read -r old new; do
+    echo "export * from \"./$new.js\";" >>"src/$old.ts"
+  done < <(grep '^[a-z]' "$root/.ci/released-tests.d/typescript-moved.txt")
+}
+
 # released_typescript DIR runs the tests of the release in DIR against today's client.
 released_typescript() (
   local release=$1 tree tool file names
@@ -25,6 +33,7 @@ released_typescript() (
 
   # .ci/api compares the types. Here they would fail the helpers that use private parts.
   node_modules/.bin/tsc -p tsconfig.dist.json || return
+  redirect_moved_modules
   node_modules/.bin/tsc --noCheck || return
   STILED=$root/bin/stiled node --test --test-concurrency=2 --test-timeout=300000 \
     --test-reporter=spec --test-name-pattern="^(?!(<root>|$names)\$)" build/test/*.test.js

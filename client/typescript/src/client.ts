@@ -1,10 +1,10 @@
 import { randomBytes } from "node:crypto";
 import { inspect } from "node:util";
-import { Acquire, type Wait } from "./acquire.js";
-import { parseAddresses } from "./address.js";
-import { monotonic, nextTick, sleep } from "./clock.js";
-import { Driver } from "./driver.js";
-import { CONNECT_TIMEOUT } from "./endpoint.js";
+import { monotonic, nextTick, sleep } from "./driver/clock.js";
+import { Driver } from "./driver/driver.js";
+import { whyNoLifelines } from "./driver/lifeline.js";
+import { defaultLog, logSafely } from "./driver/log.js";
+import { checkSecret, isFileUrl } from "./driver/secret.js";
 import { type Environment, readEnvironment } from "./environment.js";
 import {
 	ClosedError,
@@ -17,16 +17,22 @@ import {
 	UnsupportedError,
 } from "./errors.js";
 import { type Emit, guarded, type StileEvent } from "./events.js";
-import { retryAfterReleases } from "./fast.js";
 import { explain, messageOf, onAbort } from "./foreign.js";
-import { Delivery, Grant, type Notify } from "./held.js";
-import { factsOf, parseHolding } from "./holding.js";
 import { checkWork, isGenerator } from "./lazy.js";
-import { LEASE_DECIDES } from "./lifeline.js";
-import { whyNoLifelines } from "./lifeline-socket.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
-import { defaultLog, logSafely } from "./log.js";
+import { Acquire, type Wait } from "./machine/acquire.js";
+import { parseAddresses } from "./machine/address.js";
+import { CONNECT_TIMEOUT } from "./machine/endpoint.js";
+import { Delivery, Grant, type Notify } from "./machine/grant.js";
+import { factsOf, parseHolding } from "./machine/holding.js";
+import { LEASE_DECIDES } from "./machine/lifeline.js";
+import { Query } from "./machine/query.js";
+import { Resume } from "./machine/resume.js";
+import { awaitsValues, RETRY_FOR, type Search } from "./machine/route.js";
+import { retryAfterReleases } from "./machine/second-try.js";
+import { Tries } from "./machine/several.js";
+import * as wire from "./machine/wire.js";
 import { misspeltWarnings } from "./misspelt.js";
 import { Job, type OnceResult } from "./once.js";
 import {
@@ -54,12 +60,6 @@ import {
 	toWait,
 } from "./options.js";
 import type { CalendarPeriod, ClockPeriod } from "./period.js";
-import { Query } from "./query.js";
-import { Resume } from "./resume.js";
-import { awaitsValues, RETRY_FOR, type Search } from "./search.js";
-import { checkSecret, isFileUrl } from "./secret.js";
-import { Tries } from "./tries.js";
-import * as wire from "./wire.js";
 
 const LEAD_PAUSE_MIN = 100;
 const LEAD_PAUSE_MAX = 30_000;

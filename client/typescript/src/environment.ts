@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { pathToFileURL } from "node:url";
-import { parseAddresses } from "./address.js";
+import { checkSecretFile } from "./driver/secret.js";
 import { messageOf } from "./foreign.js";
+import { parseAddresses } from "./machine/address.js";
+import { MAX_MS } from "./machine/wire.js";
 import { type ConnectOptions, toName } from "./options.js";
-import { checkSecretFile } from "./secret.js";
-import { MAX_MS } from "./wire.js";
 
 type Variables = Readonly<Record<string, string | undefined>>;
 

@@ -1,6 +1,6 @@
 /** The hook for metrics and traces. */
 import { AsyncResource } from "node:async_hooks";
-import { monotonic } from "./clock.js";
+import { monotonic } from "./driver/clock.js";
 
 /** What `onEvent` receives. */
 export type StileEvent =

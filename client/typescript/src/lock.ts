@@ -1,14 +1,15 @@
 /** The handle of a lock that this program holds. */
-import { ResumedGrant } from "./claim.js";
-import { clearTimeout, monotonic, setTimeout } from "./clock.js";
-import type { Driver } from "./driver.js";
+
+import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
+import type { Driver } from "./driver/driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
 import { type Emit, Report } from "./events.js";
-import { FastRelease } from "./fast.js";
 import { isError } from "./foreign.js";
-import { type Grant, Keep, type Notify } from "./held.js";
 import { checkResult } from "./lazy.js";
-import { withLength } from "./lengths.js";
+import { ResumedGrant } from "./machine/claim.js";
+import { type Grant, Keep, type Notify } from "./machine/grant.js";
+import { FastRelease } from "./machine/second-try.js";
+import { withLength } from "./machine/shortened.js";
 import { toLease, toValue } from "./options.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release

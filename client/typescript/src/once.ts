@@ -1,8 +1,8 @@
 /** A job that runs on one machine per period (SPEC.md 13.23). */
 import { randomBytes } from "node:crypto";
 import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
-import { COUNTED } from "./held.js";
 import { checkResult } from "./lazy.js";
+import { COUNTED } from "./machine/grant.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { CLOCKS_DIFFER_BY, type Every, type Period, periodAt } from "./period.js";
 

@@ -3,10 +3,10 @@ import { hostname } from "node:os";
 import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { inspect, types } from "node:util";
+import type { Log } from "./driver/log.js";
+import type { Secret } from "./driver/secret.js";
 import type { StileEvent } from "./events.js";
-import type { Log } from "./log.js";
-import type { Secret } from "./secret.js";
-import * as wire from "./wire.js";
+import * as wire from "./machine/wire.js";
 
 /** The options of `connect`. */
 export interface ConnectOptions {

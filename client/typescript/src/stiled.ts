@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { inspect } from "node:util";
-import { clearTimeout, setTimeout } from "./clock.js";
+import { clearTimeout, setTimeout } from "./driver/clock.js";
 import here from "./here.cjs";
 import { checkOptions, toKey } from "./options.js";
 

@@ -1,5 +1,5 @@
 /** The lock table of the test server. */
-import * as wire from "./wire.js";
+import * as wire from "./machine/wire.js";
 
 const MAX_LEASE = 86_400_000; // the default of a real server
 const NEVER = Number.POSITIVE_INFINITY;

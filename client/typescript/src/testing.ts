@@ -1,8 +1,8 @@
 /** Servers for the tests of programs that use locks: a small one in memory, and the real one. */
 import * as net from "node:net";
-import { clearTimeout, monotonic, setTimeout } from "./clock.js";
+import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
+import * as wire from "./machine/wire.js";
 import { LockTable } from "./table.js";
-import * as wire from "./wire.js";
 
 export { type RealServer, type RealServerOptions, startRealServer } from "./stiled.js";
 

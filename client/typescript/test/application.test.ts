@@ -5,11 +5,11 @@ import { getEventListeners, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { parseSecretFile, readSecret } from "../src/driver/secret.js";
 import { connect, keyOf } from "../src/index.js";
+import * as wire from "../src/machine/wire.js";
 import { defaultName } from "../src/options.js";
-import { parseSecretFile, readSecret } from "../src/secret.js";
 import { startTestServer } from "../src/testing.js";
-import * as wire from "../src/wire.js";
 
 const vectors = (path: string) => JSON.parse(readFileSync(new URL(`../../../../${path}`, import.meta.url), "utf8"));
 const patient = { log: () => {}, connectTimeoutMs: 30_000 };

@@ -1,7 +1,7 @@
 /** The work of many callers grows with their number, and no faster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Order } from "../src/order.js";
+import { Order } from "../src/machine/order.js";
 import { World } from "./world.js";
 
 test("the answer to a release wakes only the callers of its key", (t) => {

@@ -5,10 +5,10 @@ import net from "node:net";
 import { type TestContext, test } from "node:test";
 import { setImmediate as drain } from "node:timers/promises";
 import { NotGrantedError } from "../src/errors.js";
-import { FastRelease, retryAfterReleases } from "../src/fast.js";
-import type { Grant } from "../src/held.js";
 import { connect } from "../src/index.js";
-import { Lines } from "../src/wire.js";
+import type { Grant } from "../src/machine/grant.js";
+import { FastRelease, retryAfterReleases } from "../src/machine/second-try.js";
+import { Lines } from "../src/machine/wire.js";
 import { but, type Script, serve, World } from "./world.js";
 
 /** Releases a lock fast. The server has `script` from then on. */

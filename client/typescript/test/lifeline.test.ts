@@ -1,9 +1,9 @@
 /** The rules of lifelines, in virtual time (SPEC.md 13.29). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Address } from "../src/address.js";
-import { type Lifeline, Lifelines } from "../src/lifeline.js";
-import { whyNoLifelines } from "../src/lifeline-socket.js";
+import { whyNoLifelines } from "../src/driver/lifeline.js";
+import { Address } from "../src/machine/address.js";
+import { type Lifeline, Lifelines } from "../src/machine/lifeline.js";
 import { dice, World } from "./world.js";
 
 const DIRECT = "X 10.0.0.9:7 direct";

@@ -11,7 +11,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Client, connect, type Lock } from "../src/index.js";
-import { SimilarWarnings } from "../src/similar.js";
+import { SimilarWarnings } from "../src/machine/warning.js";
 import { startTestServer } from "../src/testing.js";
 
 const patient = { connectTimeoutMs: 30_000, retryForMs: 60_000 };

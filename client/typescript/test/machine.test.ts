@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as errors from "../src/errors.js";
-import { type Grant, Keep } from "../src/held.js";
+import { type Grant, Keep } from "../src/machine/grant.js";
 import { but, type Received, type Script, serve, World } from "./world.js";
 
 const silent: Script = () => undefined;

@@ -5,8 +5,8 @@ import { promises as dns } from "node:dns";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import { Preparations } from "../src/driver/preparations.js";
 import { connect } from "../src/index.js";
-import { Preparations } from "../src/preparations.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
 
 const SLOW = 1050;

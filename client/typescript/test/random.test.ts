@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Conn } from "../src/conn.js";
 import { ClosedError } from "../src/errors.js";
+import type { Conn } from "../src/machine/conn.js";
 import { LockTable } from "../src/table.js";
 import { type Caller, dice, type Server, World } from "./world.js";
 

@@ -5,8 +5,8 @@ import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import * as tls from "node:tls";
-import { Address } from "../src/address.js";
-import { Driver } from "../src/driver.js";
+import { Driver } from "../src/driver/driver.js";
+import { Address } from "../src/machine/address.js";
 
 const pem = readFileSync(new URL("../../test/tls.pem", import.meta.url));
 const mutual = { ca: pem, cert: pem, key: pem };

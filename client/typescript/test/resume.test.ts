@@ -1,12 +1,12 @@
 /** The claim of a resumed lock: SPEC.md 13.22. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { claimKey, ResumedGrant } from "../src/claim.js";
 import { AlreadyResumedError, ClosedError, connect, LeaseLostError, NotGrantedError, UndeliveredError } from "../src/index.js";
-import { Lifelines } from "../src/lifeline.js";
-import type { Machine } from "../src/machine.js";
+import { claimKey, ResumedGrant } from "../src/machine/claim.js";
+import { Lifelines } from "../src/machine/lifeline.js";
+import type { Machine } from "../src/machine/machine.js";
+import { Resume } from "../src/machine/resume.js";
 import { toKey } from "../src/options.js";
-import { Resume } from "../src/resume.js";
 import { startTestServer } from "../src/testing.js";
 import { vectors } from "./vectors.js";
 import { but, Caller, type Script, serve, World } from "./world.js";

@@ -1,8 +1,8 @@
 /** Further connections, the order of one key, and held locks in an outage: SPEC.md 13.4, 13.12, 13.16 to 13.18. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Conn } from "../src/conn.js";
 import { NoConnectionError, NotGrantedError, TooManyCallsError, UndeliveredError } from "../src/errors.js";
+import type { Conn } from "../src/machine/conn.js";
 import { LockTable } from "../src/table.js";
 import { but, type Caller, type Script, serve, World } from "./world.js";
 

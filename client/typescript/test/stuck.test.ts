@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { describe, factsOf, parseHolding } from "../src/holding.js";
 import { connect, type NotGrantedError } from "../src/index.js";
+import { describe, factsOf, parseHolding } from "../src/machine/holding.js";
+import * as wire from "../src/machine/wire.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
-import * as wire from "../src/wire.js";
 import { vectors } from "./vectors.js";
 import { but, dice, type Script, World } from "./world.js";
 

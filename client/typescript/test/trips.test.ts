@@ -4,9 +4,9 @@ import { once } from "node:events";
 import net from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { MAX_WAITING } from "../src/conn.js";
 import { type ConnectOptions, connect, LeaseLostError, NotGrantedError } from "../src/index.js";
-import { Lines } from "../src/wire.js";
+import { MAX_WAITING } from "../src/machine/conn.js";
+import { Lines } from "../src/machine/wire.js";
 import { but, type Caller, serve, World } from "./world.js";
 
 const short = (lines: string[]) => lines.map((line) => line.split(" ", 3).join(" "));

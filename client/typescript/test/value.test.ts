@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { parseSecretFile } from "../src/driver/secret.js";
 import {
 	type Client,
 	connect,
@@ -14,11 +15,10 @@ import {
 	RefusedError,
 	UnsupportedError,
 } from "../src/index.js";
+import { Query } from "../src/machine/query.js";
+import * as wire from "../src/machine/wire.js";
 import { parseRecord } from "../src/once.js";
-import { Query } from "../src/query.js";
-import { parseSecretFile } from "../src/secret.js";
 import { startTestServer } from "../src/testing.js";
-import * as wire from "../src/wire.js";
 import { but, dice, serve, World } from "./world.js";
 
 const vectors = (name: string) =>

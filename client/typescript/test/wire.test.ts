@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Address } from "../src/address.js";
-import * as wire from "../src/wire.js";
+import { Address } from "../src/machine/address.js";
+import * as wire from "../src/machine/wire.js";
 
 /** The vectors of the protocol: protocol/testdata/vectors/README.md says what is in them. */
 function vectors(name: string) {

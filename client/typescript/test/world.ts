@@ -1,11 +1,12 @@
 /** Servers and a network without sockets, in virtual time. */
-import { Acquire } from "../src/acquire.js";
-import { Address } from "../src/address.js";
-import type { Conn } from "../src/conn.js";
+
 import type { StileError } from "../src/errors.js";
-import { type Grant, Keep } from "../src/held.js";
-import { Machine, type Settings } from "../src/machine.js";
-import { Lines } from "../src/wire.js";
+import { Acquire } from "../src/machine/acquire.js";
+import { Address } from "../src/machine/address.js";
+import type { Conn } from "../src/machine/conn.js";
+import { type Grant, Keep } from "../src/machine/grant.js";
+import { Machine, type Settings } from "../src/machine/machine.js";
+import { Lines } from "../src/machine/wire.js";
 
 export interface Received {
 	at: number;

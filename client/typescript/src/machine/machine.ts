@@ -5,22 +5,23 @@
  * Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks` and
  * `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
  */
+
+import { ClosedError, TooManyCallsError } from "../errors.js";
+import type { Emit } from "../events.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
 import { Conn, type ConnHost, type Level } from "./conn.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
-import { ClosedError, TooManyCallsError } from "./errors.js";
-import type { Emit } from "./events.js";
-import { FastReleases } from "./fast.js";
-import type { Delivery, Grant, Keep } from "./held.js";
-import { ShortenedLeases } from "./lengths.js";
+import type { Delivery, Grant, Keep } from "./grant.js";
 import type { Lifelines } from "./lifeline.js";
 import { List } from "./list.js";
+import { LongWaits } from "./long-wait.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
-import type { Search } from "./search.js";
+import type { Search } from "./route.js";
+import { FastReleases } from "./second-try.js";
+import { ShortenedLeases } from "./shortened.js";
 import { Timer, Timers } from "./timers.js";
-import { LongWaits } from "./waits.js";
 import * as wire from "./wire.js";
 
 const MAX_CALLS = 100_000;

@@ -1,11 +1,12 @@
 /** One call of `resume`: it takes the claim, and then renews the lock (SPEC.md 13.22). */
+
+import { AlreadyResumedError, LeaseLostError, NotGrantedError, type StileError } from "../errors.js";
 import { Acquire } from "./acquire.js";
 import { claimKey, ResumedGrant } from "./claim.js";
-import { AlreadyResumedError, LeaseLostError, NotGrantedError, type StileError } from "./errors.js";
-import type { Grant } from "./held.js";
+import type { Grant } from "./grant.js";
 import type { Machine } from "./machine.js";
 import { Query } from "./query.js";
-import type { Search } from "./search.js";
+import type { Search } from "./route.js";
 import * as wire from "./wire.js";
 
 const CLAIM_WAIT = 1000; // lets the release of an earlier claim arrive

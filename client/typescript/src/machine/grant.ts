@@ -1,7 +1,5 @@
 /** A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12). */
 
-import type { Conn, Level, Owner, Request } from "./conn.js";
-import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
 import {
 	ClosedError,
 	ForbiddenError,
@@ -11,10 +9,12 @@ import {
 	type StileError,
 	UndeliveredError,
 	UnsupportedError,
-} from "./errors.js";
-import { type ShortenedLeases, withLength } from "./lengths.js";
+} from "../errors.js";
+import type { Conn, Level, Owner, Request } from "./conn.js";
+import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
 import type { Entry, List } from "./list.js";
 import { type Pool, Turns } from "./pool.js";
+import { type ShortenedLeases, withLength } from "./shortened.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 

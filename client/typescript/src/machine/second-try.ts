@@ -1,8 +1,9 @@
 /** Keeps a lock that was released without waiting from refusing the client's next acquire of its key (SPEC.md 13.24). */
+
+import { NotGrantedError, type StileError, UndeliveredError } from "../errors.js";
+import { onAbort } from "../foreign.js";
 import type { Conn, Request } from "./conn.js";
-import { NotGrantedError, type StileError, UndeliveredError } from "./errors.js";
-import { onAbort } from "./foreign.js";
-import { Delivery, type Grant, type Notify } from "./held.js";
+import { Delivery, type Grant, type Notify } from "./grant.js";
 import type * as wire from "./wire.js";
 
 /** The unanswered fast releases of a client. A shared key can have many. */

@@ -1,13 +1,13 @@
 /** One acquire, from the call to its end: SPEC.md 13.6, 13.10, 13.17, and the start of the lease in 13.11. */
 
+import { NoActiveError, NotGrantedError, type StileError } from "../errors.js";
 import type { Conn, Place, Request } from "./conn.js";
-import { NoActiveError, NotGrantedError, type StileError } from "./errors.js";
-import { AwaitableDelivery } from "./fast.js";
-import { Delivery, Grant, type Notify, refused } from "./held.js";
+import { Delivery, Grant, type Notify, refused } from "./grant.js";
 import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
-import { withLength } from "./lengths.js";
 import { type Caller, Order } from "./order.js";
-import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./search.js";
+import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./route.js";
+import { AwaitableDelivery } from "./second-try.js";
+import { withLength } from "./shortened.js";
 import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";

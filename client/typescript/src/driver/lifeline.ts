@@ -3,12 +3,12 @@ import * as net from "node:net";
 import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 import { isMainThread } from "node:worker_threads";
-import type { Address } from "./address.js";
+import { messageOf } from "../foreign.js";
+import type { Address } from "../machine/address.js";
+import type { Target } from "../machine/endpoint.js";
+import type { Lifeline, Link } from "../machine/lifeline.js";
 import { clearTimeout, nextTick, setImmediate, setTimeout } from "./clock.js";
-import type { Target } from "./endpoint.js";
-import { messageOf } from "./foreign.js";
 import type { HangingDials } from "./hanging-dials.js";
-import type { Lifeline, Link } from "./lifeline.js";
 
 /** The oldest versions that were seen to reset a connection. In Bun 1.3, resetAndDestroy closes it in order. */
 const RESETS_SINCE = { bun: "1.5.0", deno: "2.8.3" };

@@ -3,20 +3,20 @@ import { promises as dns } from "node:dns";
 import { once } from "node:events";
 import * as net from "node:net";
 import * as tls from "node:tls";
-import { Address } from "./address.js";
+import { messageOf } from "../foreign.js";
+import { Address } from "../machine/address.js";
+import type { Conn } from "../machine/conn.js";
+import type { Dial, Endpoint, Target } from "../machine/endpoint.js";
+import { Lifelines } from "../machine/lifeline.js";
+import { List } from "../machine/list.js";
+import { Machine, type Settings } from "../machine/machine.js";
+import { Timer } from "../machine/timers.js";
 import { clearInterval, clearTimeout, monotonic, nextTick, setImmediate, setInterval, setTimeout } from "./clock.js";
-import type { Conn } from "./conn.js";
-import type { Dial, Endpoint, Target } from "./endpoint.js";
-import { messageOf } from "./foreign.js";
 import { HangingDials } from "./hanging-dials.js";
-import { Lifelines } from "./lifeline.js";
-import { LifelineSocket } from "./lifeline-socket.js";
-import { List } from "./list.js";
+import { LifelineSocket } from "./lifeline.js";
 import { ClientLog, type Log } from "./log.js";
-import { Machine, type Settings } from "./machine.js";
 import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
-import { Timer } from "./timers.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes

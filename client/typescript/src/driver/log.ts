@@ -1,8 +1,8 @@
 /** The log of one client (SPEC.md 13.34). */
 import { debuglog } from "node:util";
+import type { Level } from "../machine/conn.js";
+import { SimilarWarnings } from "../machine/warning.js";
 import { clearTimeout, monotonic, setTimeout } from "./clock.js";
-import type { Level } from "./conn.js";
-import { SimilarWarnings } from "./similar.js";
 
 export type Log = (level: Level, message: string) => void;
 

@@ -1,8 +1,9 @@
 /** A resumed lock, and the claim which shows that no other caller has resumed it (SPEC.md 13.22). */
+
+import { LeaseLostError } from "../errors.js";
 import type { Conn, Request } from "./conn.js";
-import { LeaseLostError } from "./errors.js";
-import { CLOSED, type ClaimRecord, type Delivery, Grant } from "./held.js";
-import { withLength } from "./lengths.js";
+import { CLOSED, type ClaimRecord, type Delivery, Grant } from "./grant.js";
+import { withLength } from "./shortened.js";
 import * as wire from "./wire.js";
 
 const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token

@@ -1,7 +1,7 @@
 /** The secret, from a string, a file or a function. Errors never quote it. */
 import { closeSync, createReadStream, openSync, readSync } from "node:fs";
-import { messageOf } from "./foreign.js";
-import * as wire from "./wire.js";
+import { messageOf } from "../foreign.js";
+import * as wire from "../machine/wire.js";
 
 const MAX_FILE = 65_536;
 

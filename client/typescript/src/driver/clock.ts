@@ -4,7 +4,7 @@
  */
 import { performance } from "node:perf_hooks";
 import * as timers from "node:timers";
-import { onAbort } from "./foreign.js";
+import { onAbort } from "../foreign.js";
 
 /** The fakes of Jest, vitest and Sinon may be installed before this module is loaded. They keep the originals in their clock. */
 function real<T>(name: string, found: T): T {
