@@ -1,14 +1,10 @@
 package io.github.stilelock;
 
 import io.github.stilelock.StileEvent.Kind;
-import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Grant;
 import io.github.stilelock.internal.Log;
+import io.github.stilelock.internal.Queue;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -17,27 +13,12 @@ import org.jspecify.annotations.Nullable;
 /** Gives the events of one client to the user's function. A client without one has no hook. */
 final class Hook {
   private static final String FAILED = "the onEvent hook failed";
+  private static final String THREAD = "stile-events";
 
-  private static final class EventThread extends Thread {
-    EventThread(Runnable task) {
-      super(null, task, "stile-events", 0, /* inheritThreadLocals= */ false);
-      setDaemon(true);
-    }
-  }
+  final Queue background = new Queue(THREAD);
 
   private final Consumer<StileEvent> listener;
   private final Log log;
-
-  /** Has one thread, which keeps events in order and off the I/O thread. */
-  private final ExecutorService background =
-      new ThreadPoolExecutor(
-          0,
-          1,
-          Driver.IDLE_THREAD_SECONDS,
-          TimeUnit.SECONDS,
-          new LinkedBlockingQueue<>(),
-          EventThread::new,
-          (task, closedPool) -> new EventThread(task).start());
 
   Hook(Consumer<StileEvent> listener, Log log) {
     this.listener = listener;
@@ -48,8 +29,8 @@ final class Hook {
   private void emit(StileEvent event) {
     try {
       listener.accept(event);
-    } catch (Exception | Error e) {
-      if (Thread.currentThread() instanceof EventThread) {
+    } catch (Throwable e) {
+      if (Thread.currentThread().getName().equals(THREAD)) {
         log.warnLater(FAILED, FAILED + " at " + event, e);
       } else {
         log.warn(FAILED, FAILED + " at " + event, e);
@@ -75,16 +56,6 @@ final class Hook {
 
   void reconnected(String address, long nanos) {
     background.execute(() -> emit(new StileEvent(Kind.RECONNECT, null, 0, nanos, null, address)));
-  }
-
-  /** Waits a second for the last events, so that the program can still export them. */
-  void close() {
-    background.shutdown();
-    try {
-      background.awaitTermination(1, TimeUnit.SECONDS);
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-    }
   }
 
   /** The events of one lock. It must not keep the {@link StileLock} reachable. */

@@ -83,12 +83,11 @@ final class LazyResults {
     return result;
   }
 
-  /** Like {@link #check}, for a thread of the client, which must not block in the logger. */
+  /** Like {@link #check}, for a block with a future, which has no calling thread. */
   void checkOnWorker(@Nullable Object result, Object block, String key) {
     String warning = warningOf(result, block, key);
     if (warning != null) {
       log.warnLater(TEXT, warning, null);
-      log.awaitWritten();
     }
   }
 

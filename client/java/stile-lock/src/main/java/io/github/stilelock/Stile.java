@@ -5,10 +5,10 @@ import static java.util.Objects.requireNonNull;
 import io.github.stilelock.internal.Acquire;
 import io.github.stilelock.internal.Batch;
 import io.github.stilelock.internal.Claim;
-import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.NoValuesYet;
 import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.RealTime;
@@ -65,13 +65,15 @@ public final class Stile implements AutoCloseable {
 
   Stile(Setup setup) {
     this.setup = setup;
-    this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), setup.log());
-    this.lazyResults = new LazyResults(setup.log());
+    var log = new Log(setup.logger());
+    this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), log);
+    this.lazyResults = new LazyResults(log);
     this.driver =
         Driver.start(
             setup.settings(),
-            new Dialer(setup.secret(), setup.tls()),
-            setup.log(),
+            setup.dialer().apply(log),
+            log,
+            hook == null ? null : hook.background,
             hook == null ? null : hook::reconnected);
   }
 
@@ -181,6 +183,7 @@ public final class Stile implements AutoCloseable {
     if (hook != null) {
       lock.reportTo(hook, driver.now() - start);
     }
+    lock.writeWarning();
     return lock;
   }
 
@@ -728,6 +731,7 @@ public final class Stile implements AutoCloseable {
     if (!options.renews()) {
       group.locks().values().forEach(StileLock::stopRenewing);
     }
+    group.locks().values().forEach(StileLock::writeWarning);
     return group;
   }
 
@@ -838,9 +842,5 @@ public final class Stile implements AutoCloseable {
   public void close() {
     closed.countDown();
     driver.close();
-    if (hook != null) {
-      hook.close();
-    }
-    driver.log().flush();
   }
 }

@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Address;
+import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.Settings;
 import io.github.stilelock.internal.Wire;
@@ -284,17 +285,13 @@ public final class StileBuilder {
             maxHoldMillis,
             freeAfterExitMillis,
             StileBuilder::isDefaultName);
-    var log = new Log(logger != null ? logger : System.getLogger(Stile.class.getPackageName()));
-    warnings.forEach(log::warn);
+    var target = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
+    warnings.forEach(new Log(target)::warn);
     var secrets = secret; // The builder may change afterwards.
-    return new Stile(
-        new Setup(
-            settings,
-            secrets == null ? null : () -> secrets.apply(log),
-            contexts(log),
-            log,
-            onEvent,
-            fastRelease));
+    var contexts = contexts();
+    Function<Log, Dialer> dialer =
+        log -> new Dialer(secrets == null ? null : () -> secrets.apply(log), contexts.apply(log));
+    return new Stile(new Setup(settings, dialer, target, onEvent, fastRelease));
   }
 
   private static String defaultName() {
@@ -307,23 +304,25 @@ public final class StileBuilder {
     return name.equals(usedDefaultName);
   }
 
-  private @Nullable Supplier<SSLContext> contexts(Log log) {
+  private Function<Log, @Nullable Supplier<SSLContext>> contexts() {
     var authorities = trust;
     var keys = identity;
     if (authorities == null && keys == null) {
-      return tls;
+      var given = tls;
+      return log -> given;
     }
-    return () -> {
-      try {
-        SSLContext context = SSLContext.getInstance("TLS");
-        context.init(
-            keys == null ? null : keys.apply(log),
-            authorities == null ? null : authorities.apply(log),
-            null);
-        return context;
-      } catch (GeneralSecurityException e) {
-        throw new IllegalStateException("cannot create an SSLContext: " + e, e);
-      }
-    };
+    return log ->
+        () -> {
+          try {
+            SSLContext context = SSLContext.getInstance("TLS");
+            context.init(
+                keys == null ? null : keys.apply(log),
+                authorities == null ? null : authorities.apply(log),
+                null);
+            return context;
+          } catch (GeneralSecurityException e) {
+            throw new IllegalStateException("cannot create an SSLContext: " + e, e);
+          }
+        };
   }
 }

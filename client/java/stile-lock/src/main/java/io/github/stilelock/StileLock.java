@@ -51,11 +51,18 @@ public final class StileLock implements AutoCloseable {
     this.shared = share != 1;
     this.fastRelease = fastRelease;
     grant.renewWhileReachable(new WeakReference<>(this));
-    driver.awaitWarning(grant);
   }
 
   void reportTo(Hook hook, long waitedNanos) {
     hold = hook.granted(key, grant, waitedNanos);
+  }
+
+  /** Follows {@link #reportTo}, so that a blocked log holds up no event: SPEC.md 13.34. */
+  void writeWarning() {
+    String warning = grant.takeWarning();
+    if (warning != null) {
+      driver.log().warn(warning);
+    }
   }
 
   /** Returns the key. */
@@ -140,17 +147,27 @@ public final class StileLock implements AutoCloseable {
    * @throws InterruptedException if the thread is interrupted; the renewal goes on
    */
   public void keep(Duration lease) throws InterruptedException {
-    Futures.get(driver.keep(grant, Wire.positiveMillis("lease", lease)));
-    driver.awaitWarning(grant);
+    var kept = driver.keep(grant, Wire.positiveMillis("lease", lease));
+    try {
+      Futures.get(kept);
+    } catch (InterruptedException e) {
+      writeWarningAfter(kept);
+      throw e;
+    }
+    writeWarning();
   }
 
   /**
    * Like {@link #keep}, without blocking. The future completes on a worker thread of the client.
    */
   public CompletableFuture<@Nullable Void> keepAsync(Duration lease) {
-    return driver
-        .keep(grant, Wire.positiveMillis("lease", lease))
-        .whenCompleteAsync((result, error) -> driver.awaitWarning(grant), driver.workers());
+    // The caller gets a copy, because a cancelled stage would skip the warning.
+    return writeWarningAfter(driver.keep(grant, Wire.positiveMillis("lease", lease))).copy();
+  }
+
+  private CompletableFuture<@Nullable Void> writeWarningAfter(
+      CompletableFuture<@Nullable Void> kept) {
+    return kept.whenCompleteAsync((result, error) -> writeWarning(), driver.workers());
   }
 
   /**

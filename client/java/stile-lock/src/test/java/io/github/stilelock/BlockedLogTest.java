@@ -2,6 +2,7 @@ package io.github.stilelock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import java.nio.file.Files;
@@ -122,6 +123,89 @@ class BlockedLogTest extends WithServer {
       lock.keepAsync(Duration.ofDays(4)).get();
       assertThat(warnings).anyMatch(text -> text.contains("from 345600 s"));
     }
+  }
+
+  @Test
+  void callerWritesItsShortenedLeaseAndOutlivesALoggerThatThrows() throws Exception {
+    List<Thread> writers = new CopyOnWriteArrayList<>();
+    Consumer<String> broken =
+        warning -> {
+          if (warning.contains("shortened")) {
+            writers.add(Thread.currentThread());
+          }
+          throw new AssertionError("broken");
+        };
+    try (Stile client = patient(Stile.builder(node.addresses()), broken).connect()) {
+      StileLock lock = client.acquire("door", days(2));
+      lock.keep(Duration.ofDays(3));
+      client.resume("door", lock.detach(), days(4)).release();
+      client.acquireAll(List.of("a", "b"), days(5)).close();
+    }
+    assertThat(writers).hasSize(4).containsOnly(Thread.currentThread());
+  }
+
+  @Test
+  void lossDuringABlockedWarningReachesTheHookAndKeepsTheWorkFromStarting() {
+    StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
+    builder.onEvent(
+        event -> {
+          if (event.kind() == StileEvent.Kind.LOSS) {
+            unblock();
+          }
+        });
+    LockOptions brief = days(2).withMaxHold(Duration.ofMillis(1500));
+    try (Stile client = builder.connect()) {
+      assertThatThrownBy(() -> client.runLocked("door", brief, lock -> {}))
+          .hasMessageContaining("lost before the work began");
+    }
+  }
+
+  @Test
+  void shortenedLeaseIsLoggedWhenItsCallerHasGone() throws Exception {
+    List<String> warnings = new CopyOnWriteArrayList<>();
+    try (Stile client = patient(Stile.builder(node.addresses()), warnings::add).connect();
+        StileLock lock = client.acquire("door")) {
+      lock.keepAsync(Duration.ofDays(2)).cancel(false);
+      await().until(() -> warnings.toString().contains("from 172800 s"));
+      Threads.start(
+          () -> {
+            Thread.currentThread().interrupt();
+            lock.keep(Duration.ofDays(3));
+            return null;
+          });
+      await().until(() -> warnings.toString().contains("from 259200 s"));
+      LockOptions brief = days(4).withWait(Duration.ofSeconds(1));
+      assertThatThrownBy(() -> client.acquireAll(List.of("a", "door"), brief))
+          .isInstanceOf(NotGrantedException.class);
+      await().until(() -> warnings.toString().contains("from 345600 s"));
+    }
+  }
+
+  @Test
+  void threadsOfTheQueuesLiveAsLongAsTheirClient() {
+    assertThat(queueThreads()).containsExactly("stile-log");
+    locks.close();
+    Stile first = Stile.builder(node.addresses()).onEvent(event -> {}).connect();
+    Stile second = first.newClient();
+    first.close();
+    await()
+        .untilAsserted(
+            () -> assertThat(queueThreads()).containsExactly("stile-events", "stile-log"));
+    second.close();
+    await().until(() -> queueThreads().isEmpty());
+  }
+
+  private List<String> queueThreads() {
+    return Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> !threadsOfEarlierTests.contains(thread))
+        .map(Thread::getName)
+        .filter(name -> name.matches("stile-(log|events)"))
+        .sorted()
+        .toList();
+  }
+
+  private static LockOptions days(int lease) {
+    return DEFAULTS.withLease(Duration.ofDays(lease));
   }
 
   /** Ends without closing its client. */

@@ -99,7 +99,7 @@ class LazyResultsTest {
         assertThat(locks.callLockedAsync("d", lock -> completedFuture(work)).get()).isSameAs(work);
       }
     }
-    // A queued warning is waited for only for a second.
+    // Closing waits for a queued warning only for a second.
     await()
         .atMost(Duration.ofMinutes(1))
         .until(() -> log.messages.stream().anyMatch(text -> text.contains("block of \"d\"")));

@@ -512,7 +512,7 @@ public final class Acquire extends Seeker<Grant> {
         search.redirected(request, answer, now);
         askAgain(now);
       } else if (answer.isError("not-held")) {
-        machine.grantEnded(late.token);
+        late.forget();
         restartAfterLateGrant(request.connection, now);
       } else {
         late.releaseInBackground(now);
@@ -538,6 +538,7 @@ public final class Acquire extends Seeker<Grant> {
       } else {
         // The same nonce will bring the same token.
         machine.grants.remove(late.token);
+        late.queueWarning();
         nonce.known = true;
         nonce.unsettled = true;
         nonce.mayHaveGrant = true;

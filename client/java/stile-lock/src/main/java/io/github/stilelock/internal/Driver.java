@@ -11,7 +11,6 @@ import java.security.SecureRandom;
 import java.time.Duration;
 import java.util.Base64;
 import java.util.List;
-import java.util.Queue;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -33,13 +32,12 @@ import org.jspecify.annotations.Nullable;
  * thread behind it. The futures returned here complete on the I/O thread, and must not reach users.
  */
 public final class Driver {
-  public static final int IDLE_THREAD_SECONDS = 5;
-
+  private static final int IDLE_THREAD_SECONDS = 5;
   private static final long CLOSE_WITHIN = SECOND;
   private static final int MAX_BATCH = 1024;
 
   private final long origin = System.nanoTime();
-  private final Queue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
+  private final ConcurrentLinkedQueue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
   private final CompletableFuture<@Nullable Void> closingEnded = new CompletableFuture<>();
   private final ExecutorService workers =
       new ThreadPoolExecutor(
@@ -51,6 +49,8 @@ public final class Driver {
           task -> daemon("stile-worker", task),
           (task, closedPool) -> task.run());
   private final Log log;
+  private final List<Queue> queues;
+  private final Thread exitHook = daemon("stile-log-exit", this::awaitQueues);
   private final Selector selector;
   private volatile boolean idle;
   private volatile boolean connected;
@@ -63,8 +63,10 @@ public final class Driver {
   private final Sockets sockets;
   private final @Nullable Lifelines lifelines;
 
-  private Driver(Settings settings, Dialer dialer, Log log) throws IOException {
+  private Driver(Settings settings, Dialer dialer, Log log, @Nullable Queue events)
+      throws IOException {
     this.log = log;
+    this.queues = events == null ? List.of(log.queue) : List.of(events, log.queue);
     this.selector = Selector.open();
     this.sockets = new Sockets(this, dialer, selector);
     String prefix = settings.isTied() ? randomTie() : randomNoncePrefix();
@@ -78,15 +80,38 @@ public final class Driver {
 
   /** Returns when a server is connected, every address was dialled once, or after 3 seconds. */
   public static Driver start(
-      Settings settings, Dialer dialer, Log log, @Nullable ObjLongConsumer<String> onReconnect) {
+      Settings settings,
+      Dialer dialer,
+      Log log,
+      @Nullable Queue events,
+      @Nullable ObjLongConsumer<String> onReconnect) {
     try {
-      var driver = new Driver(settings, dialer, log);
+      var driver = new Driver(settings, dialer, log, events);
       driver.machine.onReconnect = onReconnect;
-      daemon("stile-io", driver::run).start();
+      driver.startThreads();
       driver.machine.started.join();
       return driver;
     } catch (IOException e) {
       throw new UncheckedIOException("cannot open a selector", e);
+    }
+  }
+
+  private void startThreads() {
+    try {
+      queues.forEach(Queue::start);
+      changeExitHook(Runtime.getRuntime()::addShutdownHook);
+      daemon("stile-io", this::run).start();
+    } catch (OutOfMemoryError noThread) {
+      terminate();
+      throw noThread;
+    }
+  }
+
+  private void changeExitHook(Consumer<Thread> change) {
+    try {
+      change.accept(exitHook);
+    } catch (IllegalStateException | SecurityException ignored) {
+      // The JVM is exiting already, or allows no hooks.
     }
   }
 
@@ -117,14 +142,6 @@ public final class Driver {
 
   public Log log() {
     return log;
-  }
-
-  /** A call that has made the machine warn about its grant waits for the log: SPEC.md 13.34. */
-  public void awaitWarning(Grant grant) {
-    if (grant.hasWarned) {
-      grant.hasWarned = false;
-      log.awaitWritten();
-    }
   }
 
   public boolean isConnected() {
@@ -251,6 +268,16 @@ public final class Driver {
           machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
         });
     closingEnded.join();
+    awaitQueues();
+  }
+
+  /** The log comes last, because a hook that throws adds lines and counts to it. */
+  private void awaitQueues() {
+    long deadline = now() + CLOSE_WITHIN;
+    for (Queue queue : queues) {
+      log.logCounts(NEVER);
+      Futures.awaitUninterruptibly(queue.last, Duration.ofNanos(deadline - now()));
+    }
   }
 
   private void endClosing() {
@@ -384,6 +411,10 @@ public final class Driver {
     } finally {
       workers.shutdown();
       closingEnded.complete(null);
+      log.logCounts(NEVER);
+      // The exit still waits for the last lines of a client that has outlived its close.
+      log.queue.last.thenRun(() -> changeExitHook(Runtime.getRuntime()::removeShutdownHook));
+      queues.forEach(Queue::stop);
     }
   }
 }

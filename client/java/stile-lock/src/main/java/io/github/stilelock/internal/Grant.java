@@ -8,6 +8,7 @@ import io.github.stilelock.ForbiddenException;
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileException;
 import io.github.stilelock.UnsupportedException;
+import java.lang.System.Logger.Level;
 import java.lang.ref.Reference;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -27,10 +28,6 @@ public final class Grant {
   static final String ENDED_BY_SERVER = "the server had ended it";
 
   final String token;
-
-  /** Whether the call that has got or renewed this grant has caused a warning. */
-  volatile boolean hasWarned;
-
   private final Machine machine;
   private final Terms terms;
   private final long mishapsAtGrant;
@@ -59,6 +56,9 @@ public final class Grant {
 
   private volatile boolean lossAnnounced;
   private volatile boolean blockReturnedFuture;
+
+  /** For the caller that has got or renewed this grant to write. */
+  private volatile @Nullable String warning;
 
   /** Null unless the lock was resumed. */
   private volatile @Nullable Claim claim;
@@ -106,6 +106,30 @@ public final class Grant {
   public long remaining(long now) {
     long own = endReason == null && now < holdEnd ? Math.max(0, leaseEnd - now) : 0;
     return claim == null ? own : Math.min(own, claim.remaining(now));
+  }
+
+  synchronized void warnCaller(String message) {
+    queueWarning();
+    warning = message;
+  }
+
+  public @Nullable String takeWarning() {
+    if (warning == null) {
+      return null;
+    }
+    synchronized (this) {
+      String taken = warning;
+      warning = null;
+      return taken;
+    }
+  }
+
+  /** A warning must not vanish if no caller comes to take it. */
+  void queueWarning() {
+    String message = takeWarning();
+    if (message != null) {
+      machine.log(Level.WARNING, message);
+    }
   }
 
   long leaseEnd() {
@@ -352,6 +376,7 @@ public final class Grant {
       return;
     }
     ended = true;
+    queueWarning();
     if (endReason == null) {
       endReason = "was released";
     }

@@ -41,7 +41,7 @@ final class Machine {
 
   final Timers timers = new Timers();
   final LongWaits longWaits = new LongWaits(this);
-  final ShortenedLeases shortened = new ShortenedLeases(this);
+  final ShortenedLeases shortened = new ShortenedLeases();
   final Settings settings;
   final Random random;
   final Rotation rotation;

@@ -1,6 +1,5 @@
 package io.github.stilelock.internal;
 
-import java.lang.System.Logger.Level;
 import java.util.HashSet;
 import java.util.Set;
 
@@ -11,12 +10,7 @@ final class ShortenedLeases {
   /** A program may compute another lease for each call. */
   private static final int MAX_WARNINGS = 10;
 
-  private final Machine machine;
   private final Set<Long> warned = new HashSet<>();
-
-  ShortenedLeases(Machine machine) {
-    this.machine = machine;
-  }
 
   /** An answer tells only what is left of a lease, so the elapsed time may be missing from it. */
   void check(Grant grant, String key, long askedMillis, long grantedMillis, long elapsed) {
@@ -25,9 +19,7 @@ final class ShortenedLeases {
       return;
     }
     warned.add(askedMillis);
-    grant.hasWarned = true;
-    machine.log(
-        Level.WARNING,
+    grant.warnCaller(
         ("the node has shortened the lease of \"%s\" from %s s to %s s:"
                 + " check its unit, the node's max-lease and the account's limits")
             .formatted(Wire.show(key), Wire.seconds(askedMillis), Wire.seconds(grantedMillis)));

@@ -1,11 +1,11 @@
 package io.github.stilelock.internal;
 
-import static io.github.stilelock.internal.Timers.NEVER;
 import static io.github.stilelock.internal.Timers.SECOND;
 
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.function.Consumer;
+import java.util.function.LongConsumer;
 
 /** Limits the warnings that one cause gives for many locks or calls: SPEC.md 13.34. */
 final class SimilarWarnings {
@@ -25,9 +25,11 @@ final class SimilarWarnings {
   private final Map<String, Period> periods = new LinkedHashMap<>();
 
   private final Consumer<String> warn;
+  private final LongConsumer expireAt;
 
-  SimilarWarnings(Consumer<String> warn) {
+  SimilarWarnings(Consumer<String> warn, LongConsumer expireAt) {
     this.warn = warn;
+    this.expireAt = expireAt;
   }
 
   /** Counts a warning, and returns whether it is logged. The text is the same for every lock. */
@@ -35,17 +37,10 @@ final class SimilarWarnings {
     expire(now);
     Period period = periods.computeIfAbsent(text, unused -> new Period(now + PERIOD));
     period.count++;
-    return period.count <= MAX_SIMILAR;
-  }
-
-  /** Returns when the next count is due; never, if no warning was left out. */
-  long next() {
-    for (Period period : periods.values()) {
-      if (period.count > MAX_SIMILAR) {
-        return period.end;
-      }
+    if (period.count == MAX_SIMILAR + 1) {
+      expireAt.accept(period.end);
     }
-    return NEVER;
+    return period.count <= MAX_SIMILAR;
   }
 
   /** Logs the counts of the periods that have ended. */

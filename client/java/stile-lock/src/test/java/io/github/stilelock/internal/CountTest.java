@@ -60,6 +60,7 @@ class CountTest {
     Acquire acquire = world.start(new Terms("door", Wire.NO_LIMIT, 10_000, 1, false, false));
     world.run(900);
     assertThat(acquire.result).isCompleted();
+    assertThat(acquire.result.join().takeWarning()).isNull();
     assertThat(world.machine.logs).noneMatch(entry -> entry.message().contains("shortened"));
   }
 

@@ -52,14 +52,12 @@ class LogTest implements System.Logger {
   }
 
   @Test
-  void blockedLoggerStopsNoCallerAndItsDroppedLinesAreCounted() throws Exception {
+  void blockedLoggerStopsNoThreadThatQueuesAndItsDroppedLinesAreCounted() throws Exception {
     var unblocked = new CompletableFuture<Void>();
     afterLine = message -> unblocked.join();
     log.add(Level.DEBUG, "first", null);
     awaitLines(1);
-    // If each of these waited for a second, the test would time out.
-    IntStream.range(0, 1005).forEach(i -> log.warn("line " + i));
-    log.flush();
+    IntStream.range(0, 1005).forEach(i -> log.add(Level.WARNING, "line " + i, null));
     unblocked.complete(null);
     awaitLines(1002);
 
@@ -87,9 +85,9 @@ class LogTest implements System.Logger {
   }
 
   @Test
-  void flushLogsTheCountOfSimilarWarnings() {
+  void closingLogsTheCountOfSimilarWarnings() {
     IntStream.range(0, 5000).forEach(i -> log.warnLater("lost", "lost " + i, null));
-    log.flush();
+    log.logCounts(NEVER);
     awaitLines(11);
     assertThat(lines)
         .endsWith("WARNING lost 9", "WARNING 4990 similar warnings were left out: lost");
@@ -97,18 +95,19 @@ class LogTest implements System.Logger {
 
   @Test
   void tenSimilarWarningsAreLoggedInTenSeconds() {
-    var similar = new SimilarWarnings(lines::add);
+    List<Long> due = new ArrayList<>();
+    var similar = new SimilarWarnings(lines::add, due::add);
     assertThat(similar.admit("rare", 0)).isTrue();
-    assertThat(similar.next()).isEqualTo(NEVER);
+    assertThat(due).isEmpty();
     assertThat(admitted(similar, "a", SECOND)).isEqualTo(10);
     assertThat(admitted(similar, "b", 2 * SECOND)).isEqualTo(10);
     assertThat(admitted(similar, "a", 11 * SECOND - 1)).isZero();
-    assertThat(similar.next()).isEqualTo(11 * SECOND);
+    assertThat(due).containsExactly(11 * SECOND, 12 * SECOND);
     assertThat(admitted(similar, "a", 11 * SECOND)).isEqualTo(10);
     assertThat(lines).containsExactly("40 similar warnings were left out: a");
     similar.expire(12 * SECOND);
     assertThat(lines).hasSize(2).endsWith("15 similar warnings were left out: b");
-    assertThat(similar.next()).isEqualTo(21 * SECOND);
+    assertThat(due).hasSize(3).endsWith(21 * SECOND);
   }
 
   private static long admitted(SimilarWarnings similar, String text, long now) {
