@@ -2,9 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-
-use tokio::sync::oneshot;
+use std::task::{Context, Poll};
 
 use crate::error::Result;
 use crate::machine::{Id, Machine, Ticket};
@@ -18,8 +16,6 @@ pub(crate) struct Call {
     pub ticket: Ticket,
     shared: Arc<Shared>,
     done: bool,
-    /// Completes when the call's warning is in the log.
-    logged: Option<oneshot::Receiver<()>>,
 }
 
 impl Shared {
@@ -32,12 +28,12 @@ impl Shared {
 
     /// Returns the future of the call with this ticket.
     pub fn adopt(self: &Arc<Self>, ticket: Ticket) -> Call {
-        Call { ticket, shared: Arc::clone(self), done: false, logged: None }
+        Call { ticket, shared: Arc::clone(self), done: false }
     }
 }
 
 impl Call {
-    /// Returns the result, if the call has one.
+    /// Returns the result, if the call has one, and logs the warning that comes with it.
     pub fn take_result(&mut self) -> Option<Result<()>> {
         let mut notes = self.ticket.notes();
         if notes.result.as_ref()?.is_err() {
@@ -48,7 +44,12 @@ impl Call {
             notes = self.ticket.notes();
         }
         self.done = true;
-        notes.result.take().map(|result| result.map_err(|error| *error))
+        let result = notes.result.take();
+        if let Some(warning) = notes.warning.take() {
+            drop(notes);
+            self.shared.write_warning(warning.into());
+        }
+        result.map(|result| result.map_err(|error| *error))
     }
 }
 
@@ -57,16 +58,7 @@ impl Future for Call {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let mut notes = loop {
-            if let Some(logged) = &mut this.logged {
-                _ = ready!(Pin::new(logged).poll(cx));
-                this.logged = None;
-            }
-            let mut notes = this.ticket.notes();
-            let Some(warning) = notes.warning.take() else { break notes };
-            drop(notes);
-            this.logged = this.shared.queue_warning(warning.into());
-        };
+        let mut notes = this.ticket.notes();
         if notes.result.is_none() {
             let _old_waker = notes.waker.replace(cx.waker().clone());
             drop(notes);
@@ -96,7 +88,7 @@ impl Drop for Call {
         }
         let warning = self.ticket.notes().warning.take();
         if let Some(warning) = warning {
-            self.shared.reports.log.push(log::Level::Warn, warning.into());
+            self.shared.reports.queue_line(log::Level::Warn, warning.into());
         }
     }
 }

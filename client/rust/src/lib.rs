@@ -26,7 +26,6 @@ mod once;
 mod period;
 mod queue;
 mod release;
-mod reports;
 mod resume;
 mod scoped;
 mod secret;

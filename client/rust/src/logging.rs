@@ -1,80 +1,108 @@
-//! The client's log. A logger may block, so no thread that guards a lock calls it (SPEC.md 13.34).
+//! The log and the hook of a client. No thread that guards a lock calls them (SPEC.md 13.34).
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use log::Level;
 use tokio::sync::oneshot;
 
-use crate::queue::{MAX_WAIT, Queue, Spawn};
-use crate::shared::Shared;
+use crate::event::{Event, Hook};
+use crate::queue::{Queue, Spawn, run_foreign};
 
 const MAX_LINES: usize = 1000;
+/// How long the end of a client waits for both queues together.
+const MAX_WAIT: Duration = Duration::from_secs(1);
 
-pub(crate) enum Line {
-    Text(Level, String),
-    /// Stands for so many lines that found the queue full.
-    Dropped(u64),
-}
-
-fn write(line: Line) {
-    match line {
-        Line::Text(level, text) => log::log!(target: "stile_lock", level, "{text}"),
-        Line::Dropped(count) => {
-            log::warn!(target: "stile_lock", "log lines were dropped, because the log was blocked: {count}");
-        }
-    }
+/// Calls the logger on this thread.
+pub(crate) fn write(level: Level, text: &str) {
+    run_foreign(|| log::log!(target: "stile_lock", level, "{text}"));
 }
 
 #[derive(Clone)]
-pub(crate) struct Log(pub Arc<Queue<Line>>);
+pub(crate) struct Reports {
+    pub hook: Option<Hook>,
+    /// The driver's events. They have no limit, because the hook is promised a `Hold` for each lock.
+    events: Arc<Queue>,
+    lines: Arc<Queue>,
+    dropped_lines: Arc<AtomicU64>,
+}
 
-impl Log {
-    pub fn new(spawn: Spawn) -> Self {
-        Self(Queue::new("stile-log", spawn, write))
+impl Reports {
+    pub fn new(hook: Option<Hook>) -> Self {
+        Self { hook, events: Queue::new(), lines: Queue::new(), dropped_lines: Arc::default() }
     }
 
-    /// Queues a line. Never waits.
-    pub fn push(&self, level: Level, text: String) {
+    /// The hook has a thread of its own, so that a blocked log holds up no event.
+    pub fn start(&self, spawn: Spawn) -> io::Result<()> {
+        if self.hook.is_some() {
+            spawn("stile-hook", Arc::clone(&self.events))?;
+        }
+        spawn("stile-log", Arc::clone(&self.lines))
+    }
+
+    /// Lets each thread end when its queue is empty.
+    pub fn close(&self) {
+        self.events.close();
+        self.lines.close();
+    }
+
+    pub fn queue_line(&self, level: Level, text: String) {
         if level > log::max_level() {
             return;
         }
-        self.0.push(|lines| {
-            let is_full = lines.len() >= MAX_LINES;
-            match lines.back_mut() {
-                _ if !is_full => lines.push_back(Line::Text(level, text)),
-                Some(Line::Dropped(count)) => *count += 1,
-                _ => lines.push_back(Line::Dropped(1)),
-            }
-        });
+        if self.lines.pending() < MAX_LINES {
+            return self.lines.push(move || write(level, &text));
+        }
+        let dropped = Arc::clone(&self.dropped_lines);
+        let dropped_before = dropped.fetch_add(1, Relaxed);
+        if dropped_before == 0 {
+            self.lines.push(move || {
+                let count = dropped.swap(0, Relaxed);
+                let text = format!("log lines were dropped, because the log was blocked: {count}");
+                write(Level::Warn, &text);
+            });
+        }
     }
-}
 
-impl Shared {
-    /// Logs a warning that the caller's own call has caused.
-    ///
-    /// Only on the caller's thread does the logger see the caller's span. But that thread may also
-    /// renew or watch a lock. So it calls the logger only if the client has no lock, and needs no
-    /// runtime of the program.
-    pub async fn warn(&self, text: String) {
-        let (is_admitted, has_locks) = self.input(|m| (m.admits_warning(&text), m.has_locks()));
-        if !is_admitted {
+    pub fn queue_event(&self, event: Event) {
+        if self.hook.is_some() {
+            let reports = self.clone();
+            self.events.push(move || reports.report([event]));
+        }
+    }
+
+    /// Calls the hook on this thread, which must hold no mutex of the client.
+    pub fn report(&self, events: impl IntoIterator<Item = Event>) {
+        let Some(hook) = &self.hook else { return };
+        for event in events {
+            let has_returned = run_foreign(|| hook(&event));
+            if !has_returned {
+                let text = format!("the hook of on_event panicked at {event:?}");
+                self.queue_line(Level::Error, text);
+            }
+        }
+    }
+
+    /// Blocks until the hook and the logger have got what is queued, for a second at most.
+    pub fn drain(&self, caller: thread::ThreadId) {
+        let until = Instant::now() + MAX_WAIT;
+        self.events.drain(caller, until);
+        self.lines.drain(caller, until);
+    }
+
+    /// Drains on another thread, because the caller may have no timer, and the driver may be gone.
+    pub async fn drained(&self) {
+        if self.events.pending() + self.lines.pending() == 0 {
             return;
         }
-        let mut line = Some(Line::Text(Level::Warn, text));
-        if self.reports.has_own_thread && !has_locks {
-            line = line.and_then(|line| self.reports.log.0.handle_here(line));
-        }
-        if let Some(Line::Text(_, text)) = line
-            && let Some(written) = self.queue_warning(text)
-        {
-            _ = written.await;
-        }
-    }
-
-    /// Queues a warning. Returns what its caller must await, if anything.
-    pub fn queue_warning(&self, text: String) -> Option<oneshot::Receiver<()>> {
-        self.reports.log.push(Level::Warn, text);
-        self.when_handled(&self.reports.log.0, Instant::now() + MAX_WAIT)
+        let (reports, caller) = (self.clone(), thread::current().id());
+        let (sender, drained) = oneshot::channel();
+        _ = thread::Builder::new().name("stile-close".into()).spawn(move || {
+            reports.drain(caller);
+            _ = sender.send(());
+        });
+        _ = drained.await;
     }
 }

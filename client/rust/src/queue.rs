@@ -1,25 +1,19 @@
 //! A queue for calls of foreign code, which may hang or panic (SPEC.md 13.34).
-//!
-//! The queue has a thread only while it has items, and a second one only while a caller waits.
 
-use std::cell::Cell;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-use std::{io, process, thread};
+use std::thread::{self, ThreadId};
+use std::time::Instant;
+use std::{io, process};
 
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
-
-/// How long a caller waits for a queue, and for how long one item may make callers wait.
-pub(crate) const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Starts the thread of a queue. Tests with a paused clock replace it.
-pub(crate) type Spawn = fn(&str, Box<dyn FnOnce() + Send>) -> io::Result<()>;
+pub(crate) type Spawn = fn(&str, Arc<Queue>) -> io::Result<()>;
 
-pub(crate) fn spawn_thread(name: &str, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
-    thread::Builder::new().name(name.into()).spawn(work).map(drop)
+pub(crate) fn spawn_thread(name: &str, queue: Arc<Queue>) -> io::Result<()> {
+    thread::Builder::new().name(name.into()).spawn(move || queue.serve()).map(drop)
 }
 
 /// Runs foreign code, and returns whether it has ended without a panic.
@@ -27,174 +21,88 @@ pub(crate) fn run_foreign(code: impl FnOnce()) -> bool {
     catch_unwind(AssertUnwindSafe(code)).is_ok()
 }
 
-thread_local! {
-    /// A handler may call the client, and must not wait for itself then.
-    static IS_IN_HANDLER: Cell<bool> = const { Cell::new(false) };
-}
-
-pub(crate) struct Queue<T> {
-    name: &'static str,
-    handler: Box<dyn Fn(T) + Send + Sync>,
-    spawn: Spawn,
+pub(crate) struct Queue {
     pid: u32,
-    state: Mutex<State<T>>,
-    progress: Condvar,
+    state: Mutex<State>,
+    changed: Condvar,
 }
 
-struct State<T> {
-    items: VecDeque<T>,
-    added: u64,
-    handled: u64,
-    /// When the current item began. While this is set, one thread works on the queue.
-    busy_since: Option<Instant>,
-    /// Dropping a sender wakes its caller.
-    waiters: VecDeque<(Goal, oneshot::Sender<()>)>,
+#[derive(Default)]
+struct State {
+    jobs: VecDeque<Box<dyn FnOnce() + Send>>,
+    /// Counts the running job, too.
+    pending: usize,
+    thread: Option<ThreadId>,
+    is_closed: bool,
+    /// `close`, the last drop and the end of a runtime all wait, but only one of them in vain.
+    has_timed_out: bool,
 }
 
-/// A caller waits until so many items are handled, or until this time.
-#[derive(Clone, Copy)]
-struct Goal {
-    handled: u64,
-    until: Instant,
-}
-
-impl<T> State<T> {
-    /// Returns `None` if the wait is over.
-    fn time_left(&self, goal: Goal) -> Option<Duration> {
-        let until = goal.until.min(self.busy_since? + MAX_WAIT);
-        until.checked_duration_since(Instant::now()).filter(|_| self.handled < goal.handled)
-    }
-}
-
-impl<T: Send + 'static> Queue<T> {
-    pub fn new(
-        name: &'static str,
-        spawn: Spawn,
-        handler: impl Fn(T) + Send + Sync + 'static,
-    ) -> Arc<Self> {
-        let state = Mutex::new(State {
-            items: VecDeque::new(),
-            added: 0,
-            handled: 0,
-            busy_since: None,
-            waiters: VecDeque::new(),
-        });
-        let (handler, pid, progress) = (Box::new(handler), process::id(), Condvar::new());
-        Arc::new(Self { name, handler, spawn, pid, state, progress })
+impl Queue {
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self { pid: process::id(), state: Mutex::default(), changed: Condvar::new() })
     }
 
     /// Returns `None` in the child of a `fork`, which lacks the threads that may hold the mutex.
-    fn own_state(&self) -> Option<MutexGuard<'_, State<T>>> {
+    fn own_state(&self) -> Option<MutexGuard<'_, State>> {
         (self.pid == process::id()).then(|| self.lock())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets `add` append items. Never waits.
-    pub fn push(self: &Arc<Self>, add: impl FnOnce(&mut VecDeque<T>)) {
-        let Some(mut state) = self.own_state() else { return };
-        let before = state.items.len();
-        add(&mut state.items);
-        state.added += (state.items.len() - before) as u64;
-        if state.busy_since.is_none() {
-            self.start_thread(state);
-        }
+    pub fn pending(&self) -> usize {
+        self.own_state().map_or(0, |state| state.pending)
     }
 
-    /// Starts the thread if there are items. No other thread may work on the queue.
-    fn start_thread(self: &Arc<Self>, mut state: MutexGuard<'_, State<T>>) {
-        state.busy_since = state.items.front().map(|_| Instant::now());
-        if state.items.is_empty() {
+    /// Queues a job. After the thread has ended, the client guards no lock, so the job runs here.
+    pub fn push(&self, job: impl FnOnce() + Send + 'static) {
+        let Some(mut state) = self.own_state() else { return };
+        if state.is_closed && state.pending == 0 {
+            drop(state);
+            run_foreign(job);
             return;
         }
-        drop(state);
         // A hook may spawn tasks.
-        let (queue, runtime) = (Arc::clone(self), Handle::try_current().ok());
-        let work = move || {
+        let runtime = Handle::try_current().ok();
+        state.jobs.push_back(Box::new(move || {
             let _context = runtime.as_ref().map(Handle::enter);
-            while let Some(item) = queue.next_item() {
-                queue.handle(item);
-            }
-        };
-        if (self.spawn)(self.name, Box::new(work)).is_err() {
-            self.lock().busy_since = None; // The next push tries again.
-        }
+            job();
+        }));
+        state.pending += 1;
+        self.changed.notify_all();
     }
 
-    /// Handles an item on this thread. Returns the item instead if it would overtake another.
-    pub fn handle_here(self: &Arc<Self>, item: T) -> Option<T> {
-        let Some(mut state) = self.own_state() else { return Some(item) };
-        if state.busy_since.is_some() || !state.items.is_empty() {
-            return Some(item);
-        }
-        state.added += 1;
-        state.busy_since = Some(Instant::now());
-        drop(state);
-        self.handle(item);
-        self.start_thread(self.lock());
-        None
-    }
-
-    fn next_item(&self) -> Option<T> {
+    /// Runs the jobs until the queue is closed and empty.
+    pub fn serve(&self) {
         let mut state = self.lock();
-        let item = state.items.pop_front();
-        state.busy_since = item.is_some().then(Instant::now);
-        item
-    }
-
-    fn handle(&self, item: T) {
-        let was_in_handler = IS_IN_HANDLER.replace(true);
-        run_foreign(|| (self.handler)(item));
-        IS_IN_HANDLER.set(was_in_handler);
-        self.lock().handled += 1;
-        self.progress.notify_all();
-    }
-
-    /// Blocks until the present items are handled, or the wait is over.
-    pub fn block_until_handled(&self, until: Instant) {
-        let Some(mut state) = self.own_state().filter(|_| !IS_IN_HANDLER.get()) else { return };
-        let goal = Goal { handled: state.added, until };
-        while let Some(left) = state.time_left(goal) {
-            state = self.await_progress(state, left);
+        state.thread = Some(thread::current().id());
+        loop {
+            let is_idle = |state: &mut State| state.pending == 0 && !state.is_closed;
+            state = self.changed.wait_while(state, is_idle).unwrap_or_else(PoisonError::into_inner);
+            let Some(job) = state.jobs.pop_front() else { return };
+            drop(state);
+            run_foreign(job);
+            state = self.lock();
+            state.pending -= 1;
+            self.changed.notify_all();
         }
     }
 
-    /// The async form of `block_until_handled`. Returns `None` if there is nothing to wait for.
-    pub fn when_handled(self: &Arc<Self>, until: Instant) -> Option<oneshot::Receiver<()>> {
-        let mut state = self.own_state().filter(|_| !IS_IN_HANDLER.get())?;
-        let goal = Goal { handled: state.added, until };
-        state.time_left(goal)?;
-        if state.waiters.is_empty() {
-            // The caller may have no runtime with a timer, and the driver may be gone.
-            let queue = Arc::clone(self);
-            spawn_thread(self.name, Box::new(move || queue.wake_waiters())).ok()?;
-        }
-        let (sender, receiver) = oneshot::channel();
-        state.waiters.push_back((goal, sender));
-        Some(receiver)
+    pub fn close(&self) {
+        let Some(mut state) = self.own_state() else { return };
+        state.is_closed = true;
+        self.changed.notify_all();
     }
 
-    fn wake_waiters(&self) {
-        let mut state = self.lock();
-        while let Some(&(goal, _)) = state.waiters.front() {
-            if let Some(left) = state.time_left(goal) {
-                state = self.await_progress(state, left);
-            } else {
-                let waiter = state.waiters.pop_front();
-                drop(state);
-                run_foreign(|| drop(waiter));
-                state = self.lock();
-            }
-        }
-    }
-
-    fn await_progress<'a>(
-        &self,
-        state: MutexGuard<'a, State<T>>,
-        limit: Duration,
-    ) -> MutexGuard<'a, State<T>> {
-        self.progress.wait_timeout(state, limit).unwrap_or_else(PoisonError::into_inner).0
+    /// Blocks until no job is pending. A job may close the client, and doesn't wait for itself then.
+    pub fn drain(&self, caller: ThreadId, until: Instant) {
+        let may_wait = |state: &State| !state.has_timed_out && state.thread != Some(caller);
+        let Some(state) = self.own_state().filter(|state| may_wait(state)) else { return };
+        let limit = until.saturating_duration_since(Instant::now());
+        let waited = self.changed.wait_timeout_while(state, limit, |state| state.pending > 0);
+        let (mut state, wait) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.has_timed_out |= wait.timed_out();
     }
 }

@@ -2,12 +2,12 @@
 
 use std::any::Any;
 use std::collections::HashMap;
-use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
+use std::{io, thread};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -102,7 +102,7 @@ async fn detached<T: Send + 'static>(
         let result = catch_unwind(AssertUnwindSafe(work));
         _ = sender.send(result.unwrap_or_else(|panic| Err(error_of(&*panic))));
     };
-    spawn_thread("stile-lock-dial", Box::new(run))?;
+    thread::Builder::new().name("stile-lock-dial".into()).spawn(run)?;
     result.await.map_err(io::Error::other)?
 }
 

@@ -60,7 +60,9 @@ impl Lifeline {
             let Err(end) = self.attempt(&mut backoff).await;
             let pause = match end {
                 End::Failed(why) => {
-                    self.all.log.push(Level::Debug, format!("{address}: no lifeline: {why}"));
+                    self.all
+                        .reports
+                        .queue_line(Level::Debug, format!("{address}: no lifeline: {why}"));
                     backoff
                 }
                 End::Refused(why) => {
@@ -80,7 +82,7 @@ impl Lifeline {
     fn warn_once(&self, why: &str) {
         let effect = "free_after_exit has no effect, so the lease decides after a crash";
         let warning = format!("{}: {effect}: {why}", self.address);
-        self.all.warning.call_once(|| self.all.log.push(Level::Warn, warning));
+        self.all.warning.call_once(|| self.all.reports.queue_line(Level::Warn, warning));
     }
 
     /// Tries each IP address, and serves the first lifeline that a node accepts.
@@ -90,7 +92,9 @@ impl Lifeline {
         for peer in plan.peers {
             problem = match self.probe_and_open(peer, plan.secret.as_deref()).await {
                 Ok(connection) => {
-                    self.all.log.push(Level::Debug, format!("{}: lifeline accepted", self.address));
+                    self.all
+                        .reports
+                        .queue_line(Level::Debug, format!("{}: lifeline accepted", self.address));
                     *backoff = MIN_PAUSE;
                     return connection.serve(&self.check).await;
                 }

@@ -19,7 +19,7 @@ use tokio::task::AbortHandle;
 
 use self::connection::Lifeline;
 use crate::address::Address;
-use crate::logging::Log;
+use crate::logging::Reports;
 use crate::machine::Settings;
 use crate::transport::Tcp;
 use crate::wire::Nonce;
@@ -31,7 +31,7 @@ type Untie = (u64, Arc<str>);
 
 pub(crate) struct Lifelines {
     tcp: Tcp,
-    log: Log,
+    reports: Reports,
     name: String,
     tie: Nonce,
     delay: Duration,
@@ -61,12 +61,12 @@ impl Lifelines {
         settings: &Settings,
         delay: Duration,
         tcp: Tcp,
-        log: Log,
+        reports: &Reports,
     ) -> io::Result<Arc<Self>> {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let lifelines = Arc::new(Self {
             tcp,
-            log,
+            reports: reports.clone(),
             name: settings.name.clone(),
             tie: Nonce::new(true, &settings.random, 0),
             delay,
@@ -139,7 +139,7 @@ impl Lifelines {
             self.close();
             let warning = "free_after_exit is off from now on, so the lease decides after a crash: \
                            no server has confirmed 10,000 detached locks";
-            self.log.push(Level::Warn, warning.into());
+            self.reports.queue_line(Level::Warn, warning.into());
         }
     }
 

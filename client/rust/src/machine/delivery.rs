@@ -407,7 +407,10 @@ impl Delivery {
         match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
             Err(error) if self.is_unattended(m) && !self.is_quiet => {
-                m.warn(error.to_string());
+                let warning = error.to_string();
+                if m.admits_warning(&warning) {
+                    m.warn_caller(self.id, warning);
+                }
                 m.finish(self.id, self.loss.clone().map_or(Ok(()), Err));
             }
             result => m.finish(self.id, self.loss.clone().map_or(result, Err)),

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 use std::task::{Context, Wake, Waker};
+use std::thread;
 use std::time::Instant;
 
 use log::Level;
@@ -10,10 +11,11 @@ use tokio::time::sleep;
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
 use super::{HOUR, ms, takes, threads};
-use crate::logging::Log;
-use crate::queue::{Queue, spawn_thread};
+use crate::logging::Reports;
+use crate::queue::Queue;
+use crate::release::end_block;
 use crate::shared::Shared;
-use crate::{Client, EventKind};
+use crate::{Client, EventKind, Result};
 
 #[tokio::test(start_paused = true)]
 async fn loss_is_reported_before_the_log_and_the_hook_hear_of_it() {
@@ -21,10 +23,10 @@ async fn loss_is_reported_before_the_log_and_the_hook_hear_of_it() {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let kinds = Arc::clone(&heard);
     let builder = Client::builder(ADDRESSES).on_event(move |e| kinds.lock().unwrap().push(e.kind));
+    threads::block();
     let client = cluster.connect(builder).await;
     let lock = client.acquire("door").lease(ms(3000)).await.unwrap();
     warnings();
-    threads::block();
     cluster.state().table.break_lock("door");
     takes(1000, lock.lost()).await;
     assert_eq!((warnings().len(), heard.lock().unwrap().len()), (0, 1));
@@ -68,39 +70,70 @@ async fn waker_that_panics_hides_no_loss_and_stops_no_renewal() {
     assert!(other.is_held());
 }
 
+#[tokio::test(start_paused = true)]
+async fn failed_fast_release_leaves_its_warning_to_a_caller_that_waits_or_goes() {
+    let (cluster, _) = Cluster::start().await;
+    let client = cluster.connect(Client::builder(ADDRESSES).fast_release(true)).await;
+    for is_cancelled in [false, true] {
+        // The release of a resumed lock has several steps, so its caller waits.
+        let (key, token) = client.acquire("door").await.unwrap().detach().unwrap();
+        let mut locks = [client.acquire(key).resume(token).await.unwrap()];
+        cluster.state().table.break_lock("door");
+        warnings();
+        let mut block = Box::pin(end_block(Result::<()>::Ok(()), &mut locks));
+        assert!(block.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        sleep(ms(100)).await;
+        assert!(warnings().is_empty());
+        if is_cancelled {
+            drop(block);
+        } else {
+            block.await.unwrap();
+        }
+        assert_eq!(warnings(), ["release \"door\": the lock was not held any more"]);
+    }
+}
+
 #[test]
 fn full_log_keeps_its_order_and_counts_what_it_drops() {
-    let log = Log::new(threads::spawn);
+    let reports = Reports::new(None);
     warnings();
     threads::block();
-    (0..1007).for_each(|line| log.push(Level::Warn, line.to_string()));
+    reports.start(threads::spawn).unwrap();
+    (0..1007).for_each(|line| reports.queue_line(Level::Warn, line.to_string()));
     threads::unblock();
-    log.push(Level::Warn, "later".into());
+    reports.queue_line(Level::Warn, "later".into());
     let mut expected: Vec<_> = (0..1000).map(|line| line.to_string()).collect();
     expected.push("log lines were dropped, because the log was blocked: 7".into());
     expected.push("later".into());
     assert_eq!(warnings(), expected);
 }
 
-#[tokio::test]
-async fn queue_outlasts_a_hang_and_a_panic_and_leaves_no_thread() {
+#[test]
+fn queue_outlasts_a_hang_and_a_panic_and_leaves_no_thread() {
     let (go_on, gate) = mpsc::channel();
     let (sender, handled) = mpsc::channel();
-    let gate = Mutex::new(gate);
-    let queue = Queue::new("test", spawn_thread, move |item| match item {
-        "hangs" => gate.lock().unwrap().recv().unwrap(),
-        "panics" => panic!("on purpose"),
-        _ => sender.send(item).unwrap(),
+    let queue = Queue::new();
+    queue.push(move || gate.recv().unwrap());
+    queue.push(|| panic!("on purpose"));
+    thread::scope(|scope| {
+        scope.spawn(|| queue.serve());
+        // Only one wait is in vain.
+        queue.drain(thread::current().id(), Instant::now() + ms(10));
+        queue.drain(thread::current().id(), Instant::now() + HOUR);
+        queue.close();
+        queue.push(move || sender.send("last").unwrap());
+        let early = handled.try_recv();
+        go_on.send(()).unwrap();
+        assert!(early.is_err());
     });
-    queue.push(|items| items.extend(["hangs", "panics", "last"]));
-    assert_eq!(queue.handle_here("overtakes"), Some("overtakes"));
-    // Both waits end when one item has taken a second.
-    if let Some(waited) = queue.when_handled(Instant::now() + HOUR) {
-        _ = waited.await;
-    }
-    queue.block_until_handled(Instant::now() + HOUR);
-    go_on.send(()).unwrap();
-    // The channel ends with the queue, which each thread keeps alive.
-    drop(queue);
     assert_eq!(Vec::from_iter(handled), ["last"]);
+}
+
+#[test]
+fn job_does_not_wait_for_its_own_queue() {
+    let queue = Queue::new();
+    let own = Arc::clone(&queue);
+    queue.push(move || own.drain(thread::current().id(), Instant::now() + HOUR));
+    queue.close();
+    queue.serve();
 }

@@ -42,8 +42,9 @@ impl Node {
             fast_release: false,
             random: [0; 16],
         };
-        let log = crate::logging::Log::new(crate::queue::spawn_thread);
-        let lifelines = Lifelines::start(&settings, Duration::ZERO, Tcp::default(), log).unwrap();
+        let reports = crate::logging::Reports::new(None);
+        let lifelines =
+            Lifelines::start(&settings, Duration::ZERO, Tcp::default(), &reports).unwrap();
         Self { listener, address, lifelines }
     }
 

@@ -2,25 +2,29 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::sync::Arc;
 
-type Work = Box<dyn FnOnce() + Send>;
+use crate::queue::Queue;
 
-thread_local!(static BLOCKED: RefCell<Option<Vec<Work>>> = const { RefCell::new(None) });
+thread_local!(static BLOCKED: RefCell<Option<Vec<Arc<Queue>>>> = const { RefCell::new(None) });
 
-/// Does the work at once, unless the threads are blocked.
-pub fn spawn(_name: &str, work: Work) -> io::Result<()> {
-    if BLOCKED.with_borrow(Option::is_some) {
-        BLOCKED.with_borrow_mut(|blocked| blocked.get_or_insert_default().push(work));
-    } else {
-        work();
-    }
+/// Closes the queue, so that it runs each job at once, unless the threads are blocked.
+pub fn spawn(_name: &str, queue: Arc<Queue>) -> io::Result<()> {
+    BLOCKED.with_borrow_mut(|blocked| match blocked {
+        Some(blocked) => blocked.push(queue),
+        None => queue.close(),
+    });
     Ok(())
 }
 
+/// Blocks the queues that start after this call.
 pub fn block() {
     BLOCKED.set(Some(Vec::new()));
 }
 
 pub fn unblock() {
-    BLOCKED.take().into_iter().flatten().for_each(|work| work());
+    for queue in BLOCKED.take().into_iter().flatten() {
+        queue.close();
+        queue.serve();
+    }
 }

@@ -1,8 +1,8 @@
 //! Foreign code that hangs stops no renewal and hides no loss (SPEC.md 13.34).
 
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::Duration;
-use std::{env, process, thread};
+use std::time::{Duration, Instant};
+use std::{env, fs, process, thread};
 
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
@@ -12,9 +12,12 @@ use stile_lock::{Builder, ErrorKind, EventKind, Lock, Result};
 use tokio::runtime::Runtime;
 
 use crate::children::secure_node;
-use crate::support::{Node, PATIENCE, run};
+use crate::support::{HOUR, Node, PATIENCE, run};
 
 const SHORT: Duration = Duration::from_millis(50);
+const STALL: Duration = Duration::from_secs(3);
+/// The node shortens this lease, which causes a warning. Each length causes only one.
+const TOO_LONG: Duration = Duration::from_hours(10_000);
 
 /// The lines that the logger has got, each with the name of its thread.
 static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -37,6 +40,10 @@ impl log::Log for Logger {
         if line.contains("hangs") {
             hang();
         }
+        if line.contains("stalls") {
+            thread::sleep(STALL);
+        }
+        assert!(!line.contains("panics"), "on purpose");
         LINES.lock().unwrap().push(line);
     }
 
@@ -64,6 +71,7 @@ async fn lose_locks(builder: Builder) -> Result<()> {
 /// The warning of a call has the caller's thread, and so its span.
 fn fail_as_leader(builder: Builder) -> Result<()> {
     let locks = builder.connect_blocking()?;
+    let _other = locks.acquire("beside-leader").lock()?;
     let mut terms = 0;
     let lead = || {
         locks.acquire("leader").lead(|_| {
@@ -84,7 +92,69 @@ fn fail_as_leader(builder: Builder) -> Result<()> {
     Ok(())
 }
 
-/// The next test runs this one as its program, because a process has only one logger.
+/// Returns the name of the thread that has logged the shortened lease of `key`.
+fn thread_of_warning(key: &str) -> Option<String> {
+    let text = format!(": the node has shortened the lease of {key:?}");
+    LINES.lock().unwrap().iter().find_map(|line| Some(line.split_once(&text)?.0.into()))
+}
+
+fn warn_as_caller(builder: Builder) -> Result<()> {
+    let locks = builder.connect_blocking()?;
+    let other = locks.acquire("other").lease(STALL * 2 / 3).lock()?;
+    // A caller that is alone gets the driver on loan.
+    for _ in 0..10 {
+        locks.acquire("door").lock()?.blocking_release()?;
+    }
+    let _lock = locks.acquire("stalls").lease(TOO_LONG).lock()?;
+    assert_eq!(thread_of_warning("stalls").as_deref(), thread::current().name());
+    assert!(other.is_held());
+    locks.acquire("panics").lease(TOO_LONG + HOUR).lock()?.blocking_release()
+}
+
+fn lose_lock_during_warning(builder: Builder) -> Result<()> {
+    let locks = builder.connect_blocking()?;
+    let request = locks.acquire("stalls/lost").lease(TOO_LONG).max_hold(STALL / 2);
+    let result: Result<()> = request.run(|_| panic!("the work runs without its lock"));
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::LeaseLost);
+    Ok(())
+}
+
+async fn warn_beside_driver(builder: Builder) -> Result<()> {
+    let locks = builder.dedicated_thread(false).connect().await?;
+    locks.acquire("queued").lease(TOO_LONG).await?.release().await?;
+    locks.close().await;
+    assert_eq!(thread_of_warning("queued").as_deref(), Some("stile-log"));
+    Ok(())
+}
+
+fn await_threads(expected: &[&str]) {
+    let began = Instant::now();
+    loop {
+        let tasks = fs::read_dir("/proc/self/task").unwrap().flatten();
+        let names = tasks.flat_map(|task| fs::read_to_string(task.path().join("comm")));
+        let mut names: Vec<_> = names.map(|name| name.trim().to_owned()).collect();
+        names.retain(|name| name.starts_with("stile-"));
+        names.sort();
+        if names == expected {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE / 2, "{names:?}");
+        thread::sleep(SHORT);
+    }
+}
+
+fn count_threads(builder: Builder) -> Result<()> {
+    let locks = builder.clone().connect_blocking()?;
+    await_threads(&["stile-lock", "stile-log"]);
+    drop(locks);
+    let locks = builder.on_event(|_| {}).connect_blocking()?;
+    await_threads(&["stile-hook", "stile-lock", "stile-log"]);
+    locks.close();
+    await_threads(&[]);
+    Ok(())
+}
+
+/// The next tests run this one as their program, because a process has only one logger.
 #[test]
 #[ignore = "it is a part of other tests"]
 fn program() -> Result<()> {
@@ -97,6 +167,10 @@ fn program() -> Result<()> {
     let builder = Builder::from_env().retry_for(PATIENCE).connect_timeout(PATIENCE);
     match &*env::var("FORM").unwrap() {
         "leader" => fail_as_leader(builder),
+        "caller" => warn_as_caller(builder),
+        "lost" => lose_lock_during_warning(builder),
+        "queued" => Runtime::new().unwrap().block_on(warn_beside_driver(builder)),
+        "threads" => count_threads(builder),
         form => {
             Runtime::new().unwrap().block_on(lose_locks(builder.dedicated_thread(form == "thread")))
         }
@@ -105,11 +179,27 @@ fn program() -> Result<()> {
 
 #[test]
 fn logger_and_hook_that_hang_hold_up_neither_a_loss_nor_the_close() {
+    run_programs(&["thread", "task"]);
+}
+
+#[test]
+fn caller_writes_its_warnings_if_another_thread_renews() {
+    run_programs(&["leader", "caller", "lost", "queued"]);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it reads /proc")]
+fn queues_have_their_threads_until_the_client_closes() {
+    run_programs(&["threads"]);
+}
+
+fn run_programs(forms: &[&str]) {
     let node = &Node::start();
     thread::scope(|scope| {
-        for form in ["thread", "task", "leader"] {
-            let mut command =
-                node.dir.command(env::current_exe().unwrap(), "--ignored blocked::program");
+        for form in forms {
+            let mut command = node
+                .dir
+                .command(env::current_exe().unwrap(), "--ignored --nocapture blocked::program");
             command.env_clear().env("STILE_ADDRS", &node.address).env("FORM", form);
             scope.spawn(move || assert!(run(&mut command).contains("1 passed")));
         }
