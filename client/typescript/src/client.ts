@@ -23,8 +23,10 @@ import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lo
 import { LockSet } from "./lockset.js";
 import { Acquire, type Wait } from "./machine/acquire.js";
 import { parseAddresses } from "./machine/address.js";
+import type { Notify } from "./machine/call.js";
+import { Delivery } from "./machine/delivery.js";
 import { CONNECT_TIMEOUT } from "./machine/endpoint.js";
-import { Delivery, Grant, type Notify } from "./machine/grant.js";
+import { Grant } from "./machine/grant.js";
 import { factsOf, parseHolding } from "./machine/holding.js";
 import { LEASE_DECIDES } from "./machine/lifeline.js";
 import { Query } from "./machine/query.js";

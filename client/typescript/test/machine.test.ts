@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as errors from "../src/errors.js";
-import { type Grant, Keep } from "../src/machine/grant.js";
+import type { Grant } from "../src/machine/grant.js";
+import { Keep } from "../src/machine/keep.js";
 import { but, type Received, type Script, serve, World } from "./world.js";
 
 const silent: Script = () => undefined;

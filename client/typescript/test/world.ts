@@ -4,7 +4,8 @@ import type { StileError } from "../src/errors.js";
 import { Acquire } from "../src/machine/acquire.js";
 import { Address } from "../src/machine/address.js";
 import type { Conn } from "../src/machine/conn.js";
-import { type Grant, Keep } from "../src/machine/grant.js";
+import type { Grant } from "../src/machine/grant.js";
+import { Keep } from "../src/machine/keep.js";
 import { Machine, type Settings } from "../src/machine/machine.js";
 import { Lines } from "../src/machine/wire.js";
 

@@ -1,8 +1,10 @@
 /** One acquire, from the call to its end: SPEC.md 13.6, 13.10, 13.17, and the start of the lease in 13.11. */
 
 import { NoActiveError, NotGrantedError, type StileError } from "../errors.js";
+import { type Notify, refused } from "./call.js";
 import type { Conn, Place, Request } from "./conn.js";
-import { Delivery, Grant, type Notify, refused } from "./grant.js";
+import { Delivery } from "./delivery.js";
+import { Grant } from "./grant.js";
 import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
 import { type Caller, Order } from "./order.js";
 import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./route.js";

@@ -2,7 +2,8 @@
 
 import { LeaseLostError } from "../errors.js";
 import type { Conn, Request } from "./conn.js";
-import { CLOSED, type ClaimRecord, type Delivery, Grant } from "./grant.js";
+import type { ClaimRecord, Delivery } from "./delivery.js";
+import { CLOSED, Grant } from "./grant.js";
 import { withLength } from "./shortened.js";
 import * as wire from "./wire.js";
 

@@ -11,13 +11,16 @@ import type { Emit } from "../events.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
 import { Conn, type ConnHost, type Level } from "./conn.js";
+import type { Delivery } from "./delivery.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
-import type { Delivery, Grant, Keep } from "./grant.js";
+import type { Grant } from "./grant.js";
+import type { Keep } from "./keep.js";
 import type { Lifelines } from "./lifeline.js";
 import { List } from "./list.js";
 import { LongWaits } from "./long-wait.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
+import { verify } from "./renewal.js";
 import type { Search } from "./route.js";
 import { FastReleases } from "./second-try.js";
 import { ShortenedLeases } from "./shortened.js";
@@ -179,7 +182,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		}
 		for (const grant of endpoint.conn?.keeps ? [...this.grants.values()] : []) {
 			if (grant.conn.dead && grant.conn.endpoint.address.id === endpoint.address.id) {
-				grant.verify(now);
+				verify(grant, now);
 			}
 		}
 	}

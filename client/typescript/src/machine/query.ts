@@ -1,6 +1,7 @@
 /** A request that may be repeated freely: who holds a key (SPEC.md 13.20), or the keep that resumes a lock (13.22). */
+
+import { type Notify, refused } from "./call.js";
 import type { Conn, Request } from "./conn.js";
-import { type Notify, refused } from "./grant.js";
 import { Search, type SearchHost } from "./route.js";
 import * as wire from "./wire.js";
 

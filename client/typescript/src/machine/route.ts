@@ -1,10 +1,11 @@
 /** How a call finds the node that serves: SPEC.md 13.7 to 13.9, 13.16. */
 
 import { NoActiveError, NoConnectionError, type StileError, UnsupportedError } from "../errors.js";
+import { Call } from "./call.js";
 import type { Conn, Owner, Request } from "./conn.js";
 import { PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import type { Waiter } from "./further.js";
-import { Call, type HeldHost } from "./grant.js";
+import type { HeldHost } from "./grant.js";
 import type { Entry, List } from "./list.js";
 import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";

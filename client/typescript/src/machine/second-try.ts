@@ -2,8 +2,10 @@
 
 import { NotGrantedError, type StileError, UndeliveredError } from "../errors.js";
 import { onAbort } from "../foreign.js";
+import type { Notify } from "./call.js";
 import type { Conn, Request } from "./conn.js";
-import { Delivery, type Grant, type Notify } from "./grant.js";
+import { Delivery } from "./delivery.js";
+import type { Grant } from "./grant.js";
 import type * as wire from "./wire.js";
 
 /** The unanswered fast releases of a client. A shared key can have many. */
