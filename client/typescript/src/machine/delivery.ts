@@ -209,7 +209,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 
 	private notServed(request: Request, answer: wire.Answer, now: number): void {
 		if (answer.op === "M") {
-			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.turns.target = this.machine.pool.redirects.follow(request.conn, answer.address, now);
 			this.needsConnection = this.turns.target !== undefined && !this.turns.target.conn?.live;
 			this.soon(now);
 		} else if (RETRYABLE.has(answer.code)) {
@@ -253,7 +253,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 
 	private answeredLate(request: Request, answer: wire.Answer, now: number): void {
 		if (answer.op === "M" && this.machine.owed.has(this)) {
-			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.turns.target = this.machine.pool.redirects.follow(request.conn, answer.address, now);
 			// One redirect is followed at once. Nodes that name each other must not cause a flood.
 			if (this.retries++ === 0 && this.turns.target?.conn?.isUsable && this.rest(now)) {
 				this.write(now);

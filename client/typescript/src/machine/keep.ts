@@ -163,7 +163,7 @@ export class Keep extends Call<KeepHost> implements Owner {
 		} else if (!isLatest) {
 			return; // a later one decides
 		} else if (answer.op === "M") {
-			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.turns.target = this.machine.pool.redirects.follow(request.conn, answer.address, now);
 			this.step(now);
 		} else if (answer.code === "not-held") {
 			this.notHeld();

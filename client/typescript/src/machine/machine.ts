@@ -10,9 +10,10 @@ import { ClosedError, TooManyCallsError } from "../errors.js";
 import type { Emit } from "../events.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
-import { Conn, type ConnHost, type Level } from "./conn.js";
+import { Conn, type ConnHost } from "./conn.js";
 import type { Delivery } from "./delivery.js";
-import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
+import { Effects } from "./effects.js";
+import type { Endpoint, EndpointHost } from "./endpoint.js";
 import type { Grant } from "./grant.js";
 import type { Keep } from "./keep.js";
 import type { Lifelines } from "./lifeline.js";
@@ -48,14 +49,7 @@ export interface Settings {
 	emit?: Emit | undefined;
 }
 
-export class Machine implements ConnHost, EndpointHost, AcquireHost {
-	// Effects, for the driver.
-	readonly dials: Dial[] = [];
-	readonly writes: Conn[] = []; // connections with bytes in `out`
-	readonly resets: Conn[] = [];
-	readonly callbacks: (() => void)[] = []; // a call has ended, or a lock is lost
-	readonly logs: { level: Level; message: string; text: string | undefined }[] = [];
-
+export class Machine extends Effects implements ConnHost, EndpointHost, AcquireHost {
 	/** The ends of leases, and their renewals. They come before everything else that is due. */
 	readonly leases = new Timers();
 	readonly timers = new Timers();
@@ -98,17 +92,13 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		private readonly settings: Settings,
 		now: number,
 	) {
+		super();
 		this.random = settings.random;
 		this.retryForMs = settings.retryForMs;
 		this.connectTimeoutMs = settings.connectTimeoutMs;
 		this.longWaits = new LongWaits(this, settings.processName);
 		this.pool = new Pool(this, settings.addresses, settings.onlyListed, now);
 		this.getReady.set(now + this.connectTimeoutMs);
-	}
-
-	/** A warning about a single lock or call has a `text`, which is the same for all of them (SPEC.md 13.34). */
-	log(level: Level, message: string, text?: string): void {
-		this.logs.push({ level, message, text });
 	}
 
 	next(): number {

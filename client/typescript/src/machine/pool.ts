@@ -1,26 +1,24 @@
-/** The client's addresses: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9). */
-import { Address } from "./address.js";
+/** The client's addresses, and their rotation (SPEC.md 13.1, 13.4, 13.5). */
+
+import type { Address } from "./address.js";
 import { type Conn, MAX_WAITING, type Request } from "./conn.js";
 import { Endpoint, type EndpointHost } from "./endpoint.js";
 import { Further } from "./further.js";
-import * as wire from "./wire.js";
-
-const MAX_UNLISTED = 16;
-const FORWARD_ADVICE = "If clients can't reach each node directly, connect them to stiled --listen-forward";
+import { Redirects } from "./redirect.js";
 
 export class Pool {
 	readonly endpoints: Endpoint[] = [];
 	readonly furthers = new Map<string, Further>(); // by the id of the address
-	/** The latest redirect, with its target, or with the reason why it was not followed. */
-	private redirect: { sender: string; to: string; found: Endpoint | string } | undefined;
+	readonly redirects: Redirects;
 	private cursor = 0;
 
 	constructor(
 		private readonly machine: EndpointHost,
 		addresses: readonly Address[],
-		private readonly onlyListed: boolean,
+		onlyListed: boolean,
 		now: number,
 	) {
+		this.redirects = new Redirects(machine, this.endpoints, onlyListed, (address) => this.add(address, false));
 		const listed = [...new Map(addresses.map((address) => [address.id, address])).values()];
 		if (listed.length === 1) {
 			listed.push(...listed); // so that a call has somewhere to go when one connection ends
@@ -126,63 +124,6 @@ export class Pool {
 		}
 	}
 
-	/** Finds the endpoint that a redirect names, undefined if it is refused. Its sender becomes a spare. */
-	follow(conn: Conn, bytes: string, now: number): Endpoint | undefined {
-		// A further connection speaks for its address.
-		const own = this.endpoints.filter((endpoint) => endpoint.conn === conn);
-		const senders = own.length > 0 ? own : this.endpoints.filter(({ address }) => address.id === conn.endpoint.address.id);
-		for (const endpoint of senders) {
-			endpoint.spare = true;
-			endpoint.scheduleRemoval(now);
-		}
-		const [sender] = senders;
-		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
-		this.redirect = { sender: conn.endpoint.address.text, to: bytes, found };
-		if (typeof found === "string") {
-			const warning = `${conn.endpoint.address.text}: redirect to ${wire.show(bytes)} refused: ${found}`;
-			if (sender && sender.warning !== warning) {
-				sender.warning = warning; // log it once, not for every request
-				this.machine.log("warn", warning);
-			}
-			return undefined;
-		}
-		found.demand(now);
-		return found;
-	}
-
-	private named(conn: Conn, text: string): Endpoint | string {
-		let address: Address;
-		try {
-			address = Address.parse(text);
-		} catch {
-			return "the address is invalid";
-		}
-		if (address.isUnspecified) {
-			return "it is the unspecified address";
-		}
-		if (address.id === conn.endpoint.address.id || address.id === conn.peer?.id) {
-			return "it leads back to the server that sent it";
-		}
-		if (address.isLoopback && !conn.peer?.isLoopback) {
-			return "it is a loopback address of another machine";
-		}
-		const same = this.endpoints.filter((endpoint) => endpoint.address.id === address.id);
-		for (const endpoint of same) {
-			endpoint.named();
-		}
-		const known = same.find((endpoint) => endpoint.conn?.isUsable) ?? same[0];
-		if (known) {
-			return known;
-		}
-		if (this.onlyListed) {
-			return "it is not among the addresses that the client was given";
-		}
-		if (this.endpoints.filter((endpoint) => !endpoint.listed).length >= MAX_UNLISTED) {
-			return `${MAX_UNLISTED} addresses that the client was not given are in use already`;
-		}
-		return this.add(address, false);
-	}
-
 	private remove(endpoint: Endpoint, now: number): void {
 		const place = this.endpoints.indexOf(endpoint);
 		this.endpoints.splice(place, 1);
@@ -207,24 +148,8 @@ export class Pool {
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const states = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		const all = new Map([...states, ...own]);
-		if (this.redirect && all.get(this.redirect.sender)?.startsWith("redirects")) {
-			const { sender, to, found } = this.redirect;
-			const why = typeof found === "string" ? found : this.whyUnusable(found);
-			if (why) {
-				all.set(sender, `redirects to ${wire.show(to)}, but the client can't use that redirect: ${why}. ${FORWARD_ADVICE}`);
-			}
-		}
+		this.redirects.explain(all);
 		return [...all].map(([address, reason]) => `${address}: ${reason}`).join("; ");
-	}
-
-	/** Says why a redirect that was followed leads to no server, in the words of SPEC.md 13.9. */
-	private whyUnusable(target: Endpoint): string | undefined {
-		if (this.endpoints.some(({ address, conn }) => address.id === target.address.id && conn?.live)) {
-			return undefined;
-		}
-		return target.needsWithheldSecret
-			? "without TLS, the secret is sent only to addresses that the client was given"
-			: "there is no connection to that address";
 	}
 }
 

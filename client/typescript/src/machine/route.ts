@@ -214,7 +214,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		}
 		this.queueEnded(request, now);
 		if (answer.op === "M") {
-			this.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.target = this.machine.pool.redirects.follow(request.conn, answer.address, now);
 			this.note(request.conn, `redirects to ${wire.show(answer.address)}`);
 		} else {
 			this.declined = true;
