@@ -39,8 +39,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use crate::driver::loan::Turns;
 use crate::scoped::unless;
-use crate::turns::Turns;
 use crate::{
     Acquire, AcquireAll, Builder, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
 };

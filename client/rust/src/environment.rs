@@ -7,7 +7,8 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::{Error, Result, misspelt, secret};
+use crate::driver::secret;
+use crate::{Error, Result, misspelt};
 
 /// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
 #[derive(Clone)]

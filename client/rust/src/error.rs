@@ -1,8 +1,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::holding::Holding;
-use crate::wire::Refusal;
+use crate::machine::holding::Holding;
+use crate::machine::wire::Refusal;
 
 /// A result whose error is this crate's [`Error`] by default.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::driver::shared::Shared;
 use crate::machine::{Heard, Time};
-use crate::shared::Shared;
 use crate::{Error, ErrorKind, Lock};
 
 /// What an [`Event`] tells.

@@ -2,7 +2,8 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::{Error, Result, wire};
+use crate::machine::wire;
+use crate::{Error, Result};
 
 /// Makes a key from any text, such as a customer's name or a URL.
 ///

@@ -4,36 +4,24 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod acquire;
-mod address;
 mod all;
 mod builder;
-mod call;
 mod client;
 mod driver;
 mod environment;
 mod error;
 mod event;
 mod holder;
-mod holding;
-mod inbox;
 mod key;
-mod lifelines;
 mod lock;
 mod logging;
 mod machine;
 mod misspelt;
 mod once;
 mod period;
-mod queue;
 mod release;
 mod resume;
 mod scoped;
-mod secret;
-mod shared;
-mod transport;
-#[cfg(feature = "blocking")]
-mod turns;
-mod wire;
 
 #[cfg(feature = "blocking")]
 pub mod blocking;

@@ -8,8 +8,8 @@ use std::{io, thread};
 use log::Level;
 use tokio::sync::oneshot;
 
+use crate::driver::queue::{Queue, Spawn, run_foreign};
 use crate::event::{Event, Hook};
-use crate::queue::{Queue, Spawn, run_foreign};
 
 const MAX_LINES: usize = 1000;
 /// How long the end of a client waits for both queues together.

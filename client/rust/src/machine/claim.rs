@@ -10,9 +10,9 @@ use std::time::Duration;
 use super::acquire::Acquire;
 use super::delivery::Delivery;
 use super::grant::{Grant, Lease};
+use super::wire::{Command, MAX_DURATION};
 use super::{Effect, Id, Machine, Options, Purpose, Time, sorted_ids};
 use crate::error::{Error, Result};
-use crate::wire::{Command, MAX_DURATION};
 
 /// The value of a claim whose lock is being released.
 pub(super) const RELEASED: &[u8] = b"released";

@@ -4,9 +4,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::address::Address;
+use super::wire::{Answer, Command, Lines, Nonce, Profiles, Reply};
 use super::{NEVER, Owner, Time};
-use crate::address::Address;
-use crate::wire::{Answer, Command, Lines, Nonce, Profiles, Reply};
 
 /// A server may close a connection that has more than 1,024 unanswered requests.
 const MAX_PENDING: usize = 1000;

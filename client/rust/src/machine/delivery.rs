@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::acquire::ReleaseEnd;
+use super::address::Address;
 use super::claim::{Claim, RELEASED};
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
+use super::wire::{Command, Nonce, Profiles, Refusal, Reply};
 use super::{Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
-use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
-use crate::wire::{Command, Nonce, Profiles, Refusal, Reply};
 
 pub(super) const RESEND_EVERY: Duration = Duration::from_millis(200);
 pub(crate) const DELIVER_FOR: Duration = Duration::from_secs(5);

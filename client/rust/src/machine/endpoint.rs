@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::address::Address;
 use super::conn::{Conn, ConnId};
 use super::timers::{NEVER, Time, backoff};
-use crate::address::Address;
 
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 const RETIRE_AFTER: Duration = Duration::from_secs(30);

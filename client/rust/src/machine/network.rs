@@ -5,12 +5,12 @@ use std::mem;
 
 use log::Level;
 
+use super::address::Address;
 use super::conn::{Conn, ConnId, Request};
 use super::endpoint::{Endpoint, Plan};
+use super::wire::{Answer, Command, Profiles, Refusal, Reply};
 use super::{Effect, Event, Grant, Machine, Owner, Time, sorted_ids};
 use crate::EventKind;
-use crate::address::Address;
-use crate::wire::{Answer, Command, Profiles, Refusal, Reply};
 
 impl Machine {
     /// Returns when [`tick`](Self::tick) has work to do.

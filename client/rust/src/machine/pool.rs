@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::address::Address;
 use super::conn::{Conn, ConnId};
 use super::endpoint::Endpoint;
+use super::wire::Profiles;
 use super::{Settings, Time};
-use crate::address::Address;
-use crate::wire::Profiles;
 
 const MAX_UNLISTED: usize = 16;
 const FORWARD_ADVICE: &str =

@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
 use super::{HOUR, ms, takes, threads};
+use crate::driver::queue::Queue;
+use crate::driver::shared::Shared;
 use crate::logging::Reports;
-use crate::queue::Queue;
 use crate::release::end_block;
-use crate::shared::Shared;
 use crate::{Client, EventKind, Result};
 
 #[tokio::test(start_paused = true)]

@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use super::cluster::Cluster;
 use super::{HOUR, ms};
 use crate::Client;
-use crate::address::Address;
-use crate::lifelines::Lifelines;
+use crate::driver::lifeline::Lifelines;
+use crate::driver::transport::Tcp;
 use crate::machine::Settings;
-use crate::transport::Tcp;
+use crate::machine::address::Address;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const TIE: &str = "exit-0000000000000000";

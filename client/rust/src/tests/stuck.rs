@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
 use super::{HOUR, kind, ms, takes};
-use crate::wire::Nonce;
+use crate::machine::wire::Nonce;
 use crate::{Client, ErrorKind, Lock, Outcome, Result};
 
 const TEXT: &str = "held by ann for 10 s, 3 waiting";

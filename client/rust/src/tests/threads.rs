@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 
-use crate::queue::Queue;
+use crate::driver::queue::Queue;
 
 thread_local!(static BLOCKED: RefCell<Option<Vec<Arc<Queue>>>> = const { RefCell::new(None) });
 

@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::warnings::warnings;
 use super::{Dice, ms};
-use crate::address::Address;
-use crate::holding::Holding;
-use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
+use crate::machine::address::Address;
+use crate::machine::holding::Holding;
+use crate::machine::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
 fn vectors(name: &str) -> Vec<Value> {
     list(&format!("protocol/testdata/vectors/{name}.json"))
@@ -169,8 +169,9 @@ fn keys() {
 #[test]
 fn secret_files() {
     for vector in list("server/config/testdata/secrets.json") {
-        match crate::secret::parse(&field(&vector, "file").unwrap_or_else(|| unhex(&vector["hex"])))
-        {
+        match crate::driver::secret::parse(
+            &field(&vector, "file").unwrap_or_else(|| unhex(&vector["hex"])),
+        ) {
             Ok(secret) => assert_eq!(vector["secrets"][0], str::from_utf8(secret).unwrap()),
             Err(error) => {
                 assert!(error.contains(vector["error"].as_str().unwrap()), "{error}");
@@ -178,7 +179,7 @@ fn secret_files() {
             }
         }
     }
-    let endless = crate::secret::Secret::File("/dev/zero".into()).load().unwrap_err();
+    let endless = crate::driver::secret::Secret::File("/dev/zero".into()).load().unwrap_err();
     assert_eq!(endless.to_string(), "/dev/zero: it has more than 64 KiB: give the right file");
 }
 
@@ -317,8 +318,8 @@ fn parsers_survive_damaged_input() {
             assert!(holding.to_string().bytes().all(|byte| matches!(byte, b' '..=b'~')));
         }
         accepted[1] += u32::from(crate::Record::parse(&input).is_some());
-        if let Ok(secret) = crate::secret::parse(&input) {
-            crate::secret::Secret::validate(secret).unwrap();
+        if let Ok(secret) = crate::driver::secret::parse(&input) {
+            crate::driver::secret::Secret::validate(secret).unwrap();
             accepted[2] += 1;
         }
     }

@@ -7,8 +7,8 @@ use crate::error::{Error, ErrorKind};
 use crate::machine::conn::{Conn, Request};
 use crate::machine::endpoint::Endpoint;
 use crate::machine::grant::Lease;
+use crate::machine::wire::{Command, Reply};
 use crate::machine::{Id, Machine};
-use crate::wire::{Command, Reply};
 
 /// Ends a request at the server after its caller has given it up.
 const WATCH_WAIT: Duration = Duration::from_secs(30);

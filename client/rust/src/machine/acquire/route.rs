@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use super::several::given_back;
 use super::{ANSWER_GRACE, Acquire, Attempt, State};
-use crate::address::Address;
 use crate::error::{Error, ErrorKind};
+use crate::machine::address::Address;
 use crate::machine::conn::{Conn, ConnId, MAX_WAITING, Request};
 use crate::machine::delivery::Delivery;
 use crate::machine::endpoint::Endpoint;
 use crate::machine::order::Calls;
 use crate::machine::timers::{MAX_BACKOFF, backoff};
+use crate::machine::wire::{Command, Nonce};
 use crate::machine::{DEFAULT_RETRY_FOR, Machine, NEVER, Operation, Time};
-use crate::wire::{Command, Nonce};
 
 /// How many further connections to one address are dialled at a time.
 const MAX_DIALS: usize = 16;

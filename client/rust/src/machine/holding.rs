@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::wire::{MAX_NAME, is_field, parse_number, parse_seconds};
+use super::wire::{MAX_NAME, is_field, parse_number, parse_seconds};
 
 /// What the extra fields of an answer `T` or `W` say of the oldest holder.
 #[derive(Clone, Debug)]

@@ -17,10 +17,10 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Lifelines, ResetOnDrop, Untie};
-use crate::address::Address;
+use crate::driver::transport::{Dial, Stream};
+use crate::machine::address::Address;
+use crate::machine::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 use crate::scoped::unless;
-use crate::transport::{Dial, Stream};
-use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(3);

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::address::Address;
+use super::holding::Holding;
 use crate::Holder;
-use crate::address::Address;
-use crate::holding::Holding;
 
 const MAX_LINE: usize = 1024;
 pub(crate) const MAX_KEY: usize = 255;

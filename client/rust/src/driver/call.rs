@@ -4,9 +4,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use super::shared::Shared;
 use crate::error::Result;
 use crate::machine::{Id, Machine, Ticket};
-use crate::shared::Shared;
 
 /// Waits for the result of a call. Dropping it earlier abandons the call.
 ///

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::wire;
+use super::wire;
 
 const MAX_LEN: usize = 261;
 

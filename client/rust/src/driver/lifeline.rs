@@ -18,11 +18,11 @@ use tokio::sync::{Notify, SetOnce, watch};
 use tokio::task::AbortHandle;
 
 use self::connection::Lifeline;
-use crate::address::Address;
+use super::transport::Tcp;
 use crate::logging::Reports;
 use crate::machine::Settings;
-use crate::transport::Tcp;
-use crate::wire::Nonce;
+use crate::machine::address::Address;
+use crate::machine::wire::Nonce;
 
 const MAX_OWED: usize = 10_000;
 

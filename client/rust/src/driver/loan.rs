@@ -17,7 +17,7 @@ use std::{io, mem};
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::time::{Sleep, sleep};
 
-use crate::driver::{Driver, wake};
+use super::{Driver, wake};
 
 /// The thread lends the driver after so many answers in a row for a caller that was alone.
 const LEND_AFTER: u32 = 4;

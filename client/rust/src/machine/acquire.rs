@@ -20,16 +20,16 @@ use self::route::Round;
 pub(super) use self::second_try::ReleaseEnd;
 use self::second_try::SecondTry;
 use self::several::Set;
+use super::address::Address;
 use super::conn::{ConnId, Position, Request};
 use super::endpoint::Endpoint;
 use super::grant::{Grant, Lease};
+use super::holding::Holding;
 use super::order::Place;
 use super::timers::MAX_BACKOFF;
+use super::wire::{Command, Nonce, Refusal, Reply};
 use super::{DEFAULT_RETRY_FOR, Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
-use crate::address::Address;
 use crate::error::{Error, ErrorKind};
-use crate::holding::Holding;
-use crate::wire::{Command, Nonce, Refusal, Reply};
 
 /// How long an answer may take after the caller's limit.
 const ANSWER_GRACE: Duration = Duration::from_millis(200);

@@ -1,5 +1,15 @@
 //! The one task that gives the machine its sockets and its timer.
 
+pub mod call;
+pub mod inbox;
+pub mod lifeline;
+#[cfg(feature = "blocking")]
+pub mod loan;
+pub mod queue;
+pub mod secret;
+pub mod shared;
+pub mod transport;
+
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -12,11 +22,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
+use self::queue::run_foreign;
+use self::shared::{Shared, State};
+use self::transport::{Dial, Dialling, Preparing, Stream};
 use crate::Event;
 use crate::machine::{ConnId, Effect, Machine, Stage, Unwritten};
-use crate::queue::run_foreign;
-use crate::shared::{Shared, State};
-use crate::transport::{Dial, Dialling, Preparing, Stream};
 
 const READ_BUFFER: usize = 16 * 1024;
 /// The machine may have no deadline at all, which no `Instant` can express.

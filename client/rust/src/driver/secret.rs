@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::error::{Error, Result};
-use crate::wire;
+use crate::machine::wire;
 
 const MAX_FILE: usize = 64 * 1024;
 

@@ -8,10 +8,10 @@ use std::time::{Instant, SystemTime};
 use log::Level;
 use tokio::sync::SetOnce;
 
-use crate::driver::Link;
+use super::Link;
+use super::inbox::{Inbox, Input, OwnWrite};
+use super::lifeline::Lifelines;
 use crate::error::Result;
-use crate::inbox::{Inbox, Input, OwnWrite};
-use crate::lifelines::Lifelines;
 use crate::logging::{self, Reports};
 use crate::machine::{Machine, Ticket, Time};
 
@@ -26,7 +26,7 @@ pub(crate) struct Shared {
     pub lifelines: Option<Arc<Lifelines>>,
     /// Is set for a blocking client.
     #[cfg(feature = "blocking")]
-    pub turns: std::sync::OnceLock<Arc<crate::turns::Turns>>,
+    pub turns: std::sync::OnceLock<Arc<super::loan::Turns>>,
     /// The driver's clock. The caller's runtime may have another one, which a test has paused.
     clock: fn() -> Instant,
     /// Is locked before `state`.

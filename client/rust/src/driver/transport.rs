@@ -15,10 +15,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
-use crate::address::Address;
+use super::queue::{Spawn, spawn_thread};
+use super::secret::Secret;
 use crate::machine::Plan;
-use crate::queue::{Spawn, spawn_thread};
-use crate::secret::Secret;
+use crate::machine::address::Address;
 
 /// The limit for a lookup, and for loading the secret.
 const PREPARE_FOR: Duration = Duration::from_secs(30);
