@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { inspect } from "node:util";
 import { monotonic, nextTick, sleep } from "./driver/clock.js";
 import { Driver } from "./driver/driver.js";
+import { guarded } from "./driver/hook.js";
 import { whyNoLifelines } from "./driver/lifeline.js";
 import { defaultLog, logSafely } from "./driver/log.js";
 import { checkSecret, isFileUrl } from "./driver/secret.js";
@@ -16,7 +17,7 @@ import {
 	UndeliveredError,
 	UnsupportedError,
 } from "./errors.js";
-import { type Emit, guarded, type StileEvent } from "./events.js";
+import type { Emit, StileEvent } from "./events.js";
 import { explain, messageOf, onAbort } from "./foreign.js";
 import { checkWork, isGenerator } from "./lazy.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
@@ -33,6 +34,7 @@ import { Query } from "./machine/query.js";
 import { Resume } from "./machine/resume.js";
 import { awaitsValues, RETRY_FOR, type Search } from "./machine/route.js";
 import { retryAfterReleases } from "./machine/second-try.js";
+import type { Terms } from "./machine/settings.js";
 import { Tries } from "./machine/several.js";
 import * as wire from "./machine/wire.js";
 import { misspeltWarnings } from "./misspelt.js";
@@ -50,7 +52,6 @@ import {
 	type LimitedResumeOptions,
 	type OnceOptions,
 	type ResumeOptions,
-	type Terms,
 	type TryOptions,
 	toKey,
 	toLease,

@@ -2,8 +2,9 @@
 
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
+import { Report } from "./driver/hook.js";
 import { LeaseLostError, StileError } from "./errors.js";
-import { type Emit, Report } from "./events.js";
+import type { Emit } from "./events.js";
 import { isError } from "./foreign.js";
 import { checkResult } from "./lazy.js";
 import type { Notify } from "./machine/call.js";

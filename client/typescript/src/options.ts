@@ -1,4 +1,5 @@
 /** The options of the client and of its calls, and their validation. */
+
 import { hostname } from "node:os";
 import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
@@ -6,6 +7,7 @@ import { inspect, types } from "node:util";
 import type { Log } from "./driver/log.js";
 import type { Secret } from "./driver/secret.js";
 import type { StileEvent } from "./events.js";
+import type { Terms } from "./machine/settings.js";
 import * as wire from "./machine/wire.js";
 
 /** The options of `connect`. */
@@ -193,14 +195,6 @@ export function toShare({ share = 1, shared = false }: TryOptions): number {
 		throw new TypeError("share and shared exclude each other: shared lets any number of clients hold the key");
 	}
 	return shared ? 0 : share;
-}
-
-/** What an acquire asks for, as on the wire. */
-export interface Terms {
-	readonly leaseMs: number;
-	readonly share: number;
-	readonly value: string;
-	readonly maxHoldMs?: number | undefined;
 }
 
 export function toTerms(options: TryOptions, defaultMaxHoldMs?: number): Terms {

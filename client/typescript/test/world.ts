@@ -6,7 +6,8 @@ import { Address } from "../src/machine/address.js";
 import type { Conn } from "../src/machine/conn.js";
 import type { Grant } from "../src/machine/grant.js";
 import { Keep } from "../src/machine/keep.js";
-import { Machine, type Settings } from "../src/machine/machine.js";
+import { Machine } from "../src/machine/machine.js";
+import type { Settings } from "../src/machine/settings.js";
 import { Lines } from "../src/machine/wire.js";
 
 export interface Received {

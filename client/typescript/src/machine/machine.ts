@@ -7,7 +7,6 @@
  */
 
 import { ClosedError, TooManyCallsError } from "../errors.js";
-import type { Emit } from "../events.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
 import { Conn, type ConnHost } from "./conn.js";
@@ -24,30 +23,13 @@ import { Pool } from "./pool.js";
 import { verify } from "./renewal.js";
 import type { Search } from "./route.js";
 import { FastReleases } from "./second-try.js";
+import type { Settings } from "./settings.js";
 import { ShortenedLeases } from "./shortened.js";
 import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
 const MAX_CALLS = 100_000;
 const PAST_GRANTS = 1024;
-
-export interface Settings {
-	addresses: readonly Address[];
-	name: string;
-	/** The default name of this process. The warning about a long wait tells if the holder has that name. */
-	processName?: string;
-	onlyListed: boolean;
-	/** How long a call retries while no server is active; undefined for the rule of SPEC.md 13.7. */
-	retryForMs: number | undefined;
-	/** For TCP, TLS and the hello at one IP address. */
-	connectTimeoutMs: number;
-	/** The beginning of all nonces: 16 random characters, or a tie (SPEC.md 4.10). */
-	nonces: string;
-	/** Between 0 and 1. */
-	random: () => number;
-	freeAfterExitMs?: number | undefined;
-	emit?: Emit | undefined;
-}
 
 export class Machine extends Effects implements ConnHost, EndpointHost, AcquireHost {
 	/** The ends of leases, and their renewals. They come before everything else that is due. */

@@ -1,12 +1,12 @@
 /** The first step of a call for several keys: it tries them all in one write (SPEC.md 13.21). */
 
 import { ClosedError, type StileError } from "../errors.js";
-import type { Terms } from "../options.js";
 import { Acquire } from "./acquire.js";
 import { type Conn, MAX_WAITING } from "./conn.js";
 import type { Grant } from "./grant.js";
 import type { Machine } from "./machine.js";
 import { awaitCancel } from "./second-try.js";
+import type { Terms } from "./settings.js";
 import { NO_QUEUE } from "./wire.js";
 
 export class Tries {
