@@ -2,7 +2,7 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.driver.Driver;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;

@@ -2,8 +2,8 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Period;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.machine.Period;
+import io.github.stilelock.internal.machine.Wire;
 import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.ZoneId;

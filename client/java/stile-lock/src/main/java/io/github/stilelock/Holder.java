@@ -3,17 +3,17 @@ package io.github.stilelock;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.stilelock.internal.Holding;
-import io.github.stilelock.internal.Who;
+import io.github.stilelock.internal.machine.Holding;
+import io.github.stilelock.internal.machine.Query;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalInt;
 
 /** Who held a key a moment ago. Of several holders, this is the oldest. */
 public final class Holder {
-  private final Who.Sighting seen;
+  private final Query.Sighting seen;
 
-  Holder(Who.Sighting seen) {
+  Holder(Query.Sighting seen) {
     this.seen = seen;
   }
 

@@ -1,9 +1,9 @@
 package io.github.stilelock;
 
 import io.github.stilelock.StileEvent.Kind;
-import io.github.stilelock.internal.Grant;
-import io.github.stilelock.internal.Log;
-import io.github.stilelock.internal.Queue;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.driver.Queue;
+import io.github.stilelock.internal.machine.Grant;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;

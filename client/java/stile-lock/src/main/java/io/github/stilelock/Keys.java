@@ -2,7 +2,7 @@ package io.github.stilelock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.machine.Wire;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.util.HexFormat;

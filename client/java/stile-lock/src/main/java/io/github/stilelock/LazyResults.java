@@ -1,7 +1,7 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Log;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.machine.Wire;
 import java.util.HashSet;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;

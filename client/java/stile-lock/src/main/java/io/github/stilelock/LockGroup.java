@@ -2,8 +2,8 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Driver;
-import io.github.stilelock.internal.Futures;
+import io.github.stilelock.internal.driver.Driver;
+import io.github.stilelock.internal.driver.Futures;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;

@@ -2,8 +2,8 @@ package io.github.stilelock;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.github.stilelock.internal.Terms;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.machine.Terms;
+import io.github.stilelock.internal.machine.Wire;
 import java.time.Duration;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;

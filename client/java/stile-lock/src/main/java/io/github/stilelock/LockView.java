@@ -1,6 +1,6 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.machine.Wire;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;

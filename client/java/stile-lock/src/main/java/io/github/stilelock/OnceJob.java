@@ -1,8 +1,8 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Driver;
-import io.github.stilelock.internal.Futures;
-import io.github.stilelock.internal.Once;
+import io.github.stilelock.internal.driver.Driver;
+import io.github.stilelock.internal.driver.Futures;
+import io.github.stilelock.internal.machine.Once;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;

@@ -1,6 +1,6 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Log;
+import io.github.stilelock.internal.driver.Log;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;

@@ -1,8 +1,8 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Dialer;
-import io.github.stilelock.internal.Log;
-import io.github.stilelock.internal.Settings;
+import io.github.stilelock.internal.driver.Dialer;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.machine.Settings;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import org.jspecify.annotations.Nullable;

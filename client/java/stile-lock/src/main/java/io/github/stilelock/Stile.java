@@ -2,19 +2,19 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Acquire;
-import io.github.stilelock.internal.Batch;
-import io.github.stilelock.internal.Claim;
-import io.github.stilelock.internal.Driver;
-import io.github.stilelock.internal.Futures;
-import io.github.stilelock.internal.Grant;
-import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.NoValuesYet;
-import io.github.stilelock.internal.Once;
-import io.github.stilelock.internal.RealTime;
-import io.github.stilelock.internal.Seeker;
-import io.github.stilelock.internal.Terms;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.driver.Driver;
+import io.github.stilelock.internal.driver.Futures;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.driver.RealTime;
+import io.github.stilelock.internal.machine.Acquire;
+import io.github.stilelock.internal.machine.Claim;
+import io.github.stilelock.internal.machine.Grant;
+import io.github.stilelock.internal.machine.Once;
+import io.github.stilelock.internal.machine.Seeker;
+import io.github.stilelock.internal.machine.Several;
+import io.github.stilelock.internal.machine.Terms;
+import io.github.stilelock.internal.machine.Wire;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -738,7 +738,7 @@ public final class Stile implements AutoCloseable {
   private List<Acquire> tryAll(List<String> keys, LockOptions options, boolean inBlock)
       throws InterruptedException {
     checkInterrupt();
-    Batch batch =
+    Several batch =
         driver.tryAll(keys.stream().map(key -> options.renewedTerms(key, inBlock)).toList());
     try {
       return Futures.get(batch.result());

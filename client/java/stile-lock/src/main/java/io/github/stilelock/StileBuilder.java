@@ -2,11 +2,11 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Address;
-import io.github.stilelock.internal.Dialer;
-import io.github.stilelock.internal.Log;
-import io.github.stilelock.internal.Settings;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.driver.Dialer;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.machine.Address;
+import io.github.stilelock.internal.machine.Settings;
+import io.github.stilelock.internal.machine.Wire;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;

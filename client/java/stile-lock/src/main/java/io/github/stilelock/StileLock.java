@@ -2,12 +2,12 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.Driver;
-import io.github.stilelock.internal.Futures;
-import io.github.stilelock.internal.Grant;
-import io.github.stilelock.internal.Log;
-import io.github.stilelock.internal.Once;
-import io.github.stilelock.internal.Wire;
+import io.github.stilelock.internal.driver.Driver;
+import io.github.stilelock.internal.driver.Futures;
+import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.machine.Grant;
+import io.github.stilelock.internal.machine.Once;
+import io.github.stilelock.internal.machine.Wire;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;

@@ -1,7 +1,7 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.Log;
 import io.github.stilelock.internal.NoValuesYet;
+import io.github.stilelock.internal.driver.Log;
 import java.time.Duration;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.util.Throwables.getStackTrace;
 import static org.awaitility.Awaitility.await;
 
-import io.github.stilelock.internal.Address;
+import io.github.stilelock.internal.machine.Address;
 import io.github.stilelock.testing.TestCertificate;
 import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;

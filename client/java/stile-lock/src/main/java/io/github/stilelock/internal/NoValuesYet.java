@@ -4,7 +4,7 @@ package io.github.stilelock.internal;
 public final class NoValuesYet extends Exception {
   private static final long serialVersionUID = 1L;
 
-  NoValuesYet() {
+  public NoValuesYet() {
     super(
         "a node is down, is starting, runs an older release or has max-cluster-version;"
             + " see stile status",

@@ -1,0 +1,435 @@
+package io.github.stilelock.internal.driver;
+
+import static io.github.stilelock.internal.machine.Timers.NEVER;
+import static io.github.stilelock.internal.machine.Timers.SECOND;
+
+import io.github.stilelock.internal.machine.Acquire;
+import io.github.stilelock.internal.machine.Claim;
+import io.github.stilelock.internal.machine.Delivery;
+import io.github.stilelock.internal.machine.Grant;
+import io.github.stilelock.internal.machine.Keep;
+import io.github.stilelock.internal.machine.Machine;
+import io.github.stilelock.internal.machine.Once;
+import io.github.stilelock.internal.machine.Period;
+import io.github.stilelock.internal.machine.Query;
+import io.github.stilelock.internal.machine.Resume;
+import io.github.stilelock.internal.machine.Seeker;
+import io.github.stilelock.internal.machine.Settings;
+import io.github.stilelock.internal.machine.Several;
+import io.github.stilelock.internal.machine.Terms;
+import io.github.stilelock.internal.machine.Wire;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.channels.Selector;
+import java.security.SecureRandom;
+import java.time.Duration;
+import java.util.Base64;
+import java.util.List;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+import java.util.function.LongConsumer;
+import java.util.function.ObjLongConsumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Runs the machine with sockets, a clock and one I/O thread. Any thread may call it.
+ *
+ * <p>Nothing that a user does may delay a renewal. So callbacks and loggers run on other threads,
+ * and callers never queue for the lock: a virtual thread without a carrier would hold up the I/O
+ * thread behind it. The futures returned here complete on the I/O thread, and must not reach users.
+ */
+public final class Driver {
+  private static final int IDLE_THREAD_SECONDS = 5;
+  private static final long CLOSE_WITHIN = SECOND;
+  private static final int MAX_BATCH = 1024;
+
+  private final long origin = System.nanoTime();
+  private final ConcurrentLinkedQueue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
+  private final CompletableFuture<@Nullable Void> closingEnded = new CompletableFuture<>();
+  private final ExecutorService workers =
+      new ThreadPoolExecutor(
+          0,
+          Integer.MAX_VALUE,
+          IDLE_THREAD_SECONDS,
+          TimeUnit.SECONDS,
+          new SynchronousQueue<>(),
+          task -> daemon("stile-worker", task),
+          (task, closedPool) -> task.run());
+  private final Log log;
+  private final List<Queue> queues;
+  private final Thread exitHook = daemon("stile-log-exit", this::awaitQueues);
+  private final Selector selector;
+  private volatile boolean idle;
+  private volatile boolean connected;
+  private volatile boolean stopped;
+  private volatile long wakeAt;
+
+  // The lock guards the fields below it.
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Machine machine;
+  private final Sockets sockets;
+  private final @Nullable Lifelines lifelines;
+
+  private Driver(Settings settings, Dialer dialer, Log log, @Nullable Queue events)
+      throws IOException {
+    this.log = log;
+    this.queues = events == null ? List.of(log.queue) : List.of(events, log.queue);
+    this.selector = Selector.open();
+    this.sockets = new Sockets(this, dialer, selector);
+    String prefix = settings.isTied() ? randomTie() : randomNoncePrefix();
+    this.machine = new Machine(settings, prefix, new Random(), now());
+    this.lifelines =
+        settings.isTied() ? new Lifelines(this, machine, dialer, selector, prefix) : null;
+    if (lifelines != null) {
+      lifelines.start(now());
+    }
+  }
+
+  /** Returns when a server is connected, every address was dialled once, or after 3 seconds. */
+  public static Driver start(
+      Settings settings,
+      Dialer dialer,
+      Log log,
+      @Nullable Queue events,
+      @Nullable ObjLongConsumer<String> onReconnect) {
+    try {
+      var driver = new Driver(settings, dialer, log, events);
+      driver.machine.onReconnect = onReconnect;
+      driver.startThreads();
+      driver.machine.started.join();
+      return driver;
+    } catch (IOException e) {
+      throw new UncheckedIOException("cannot open a selector", e);
+    }
+  }
+
+  private void startThreads() {
+    try {
+      queues.forEach(Queue::start);
+      changeExitHook(Runtime.getRuntime()::addShutdownHook);
+      daemon("stile-io", this::run).start();
+    } catch (OutOfMemoryError noThread) {
+      terminate();
+      throw noThread;
+    }
+  }
+
+  private void changeExitHook(Consumer<Thread> change) {
+    try {
+      change.accept(exitHook);
+    } catch (IllegalStateException | SecurityException ignored) {
+      // The JVM is exiting already, or allows no hooks.
+    }
+  }
+
+  public static String randomTie() {
+    return "exit-" + randomNoncePrefix();
+  }
+
+  private static String randomNoncePrefix() {
+    var bytes = new byte[12];
+    new SecureRandom().nextBytes(bytes);
+    return Base64.getUrlEncoder().encodeToString(bytes);
+  }
+
+  public static Thread daemon(String name, Runnable task) {
+    var thread = new Thread(null, task, name, 0, /* inheritThreadLocals= */ false);
+    thread.setDaemon(true);
+    return thread;
+  }
+
+  public long now() {
+    return System.nanoTime() - origin;
+  }
+
+  /** Returns the threads for work that may block. Once they have ended, the caller runs tasks. */
+  public ExecutorService workers() {
+    return workers;
+  }
+
+  public Log log() {
+    return log;
+  }
+
+  public boolean isConnected() {
+    return connected && !stopped;
+  }
+
+  /** Returns how long a call looks for an active server. */
+  public Duration retryFor() {
+    return machine.settings.retryForOrDefault();
+  }
+
+  /** Returns how many nanoseconds a resume asks for its claim while no server serves. */
+  public long askForClaimNanos() {
+    return Claim.askFor(machine.settings.retryFor());
+  }
+
+  public Acquire acquire(Terms terms) {
+    var acquire = new Acquire(machine, terms);
+    execute(acquire::start);
+    return acquire;
+  }
+
+  public Acquire acquireClaim(Terms terms) {
+    var acquire = new Acquire(machine, terms);
+    acquire.isInternal = true;
+    execute(acquire::start);
+    return acquire;
+  }
+
+  public Several tryAll(List<Terms> terms) {
+    var batch = new Several(machine, terms);
+    execute(batch::start);
+    return batch;
+  }
+
+  public void abandon(Several batch) {
+    execute(batch::abandon);
+  }
+
+  /** With a token, or 0 for none, the call waits until the holder is another. */
+  public Query who(String key, @Nullable Long token) {
+    var who = new Query(machine, key, token == null ? null : Long.toUnsignedString(token));
+    execute(who::start);
+    return who;
+  }
+
+  public Once once(Terms terms, Period period, Once.Host host) {
+    return new Once(machine, this::execute, host, terms, period);
+  }
+
+  public void stopRenewing(Grant grant) {
+    execute(grant::stopRenewing);
+  }
+
+  public Seeker<Grant> resume(Terms terms, long token, Grant claim) {
+    var resume = new Resume(machine, terms, Long.toUnsignedString(token), claim);
+    execute(resume::start);
+    return resume;
+  }
+
+  public CompletableFuture<@Nullable Void> detach(Grant grant) {
+    var result = new CompletableFuture<@Nullable Void>();
+    execute(now -> grant.detach(result, now));
+    return result;
+  }
+
+  public void abandon(Seeker<?> call) {
+    execute(call::abandon);
+  }
+
+  public CompletableFuture<@Nullable Void> keep(Grant grant, long leaseMillis) {
+    return keep(grant, leaseMillis, Keep.Purpose.MANUAL);
+  }
+
+  private CompletableFuture<@Nullable Void> keep(
+      Grant grant, long leaseMillis, Keep.Purpose purpose) {
+    var keep = new Keep(machine, grant, leaseMillis, purpose);
+    Claim claim = grant.claim();
+    if (claim == null) {
+      execute(now -> grant.keep(keep, now));
+      return keep.result;
+    }
+    Keep ofClaim = claim.newKeep(leaseMillis, purpose);
+    execute(
+        now -> {
+          grant.keep(keep, now);
+          claim.keep(ofClaim, now);
+        });
+    return purpose == Keep.Purpose.FINAL ? keep.result : Claim.both(keep, ofClaim, grant);
+  }
+
+  public CompletableFuture<@Nullable Void> releaseAfter(Grant grant, long delayMillis) {
+    return keep(grant, delayMillis, Keep.Purpose.FINAL);
+  }
+
+  public CompletableFuture<@Nullable Void> release(Grant grant) {
+    return release(grant, null, this::execute);
+  }
+
+  /** Completes {@code blockEnd} like the result, or without error before it: SPEC.md 13.24. */
+  public CompletableFuture<@Nullable Void> release(
+      Grant grant,
+      @Nullable CompletableFuture<@Nullable Void> blockEnd,
+      Consumer<LongConsumer> executor) {
+    Delivery release = grant.newRelease();
+    if (blockEnd != null) {
+      release.forwardResult(blockEnd);
+    }
+    executor.accept(
+        blockEnd == null
+            ? now -> grant.release(release, now)
+            : now -> grant.releaseFast(release, blockEnd, now));
+    return release.result;
+  }
+
+  /**
+   * Ends all calls, and gives releases and blocks a second. The I/O thread and the connections stay
+   * until no lock is outstanding: SPEC.md 13.31.
+   */
+  public void close() {
+    execute(
+        now -> {
+          machine.close(now);
+          machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
+        });
+    closingEnded.join();
+    awaitQueues();
+  }
+
+  /** The log comes last, because a hook that throws adds lines and counts to it. */
+  private void awaitQueues() {
+    long deadline = now() + CLOSE_WITHIN;
+    for (Queue queue : queues) {
+      log.logCounts(NEVER);
+      Futures.awaitUninterruptibly(queue.last, Duration.ofNanos(deadline - now()));
+    }
+  }
+
+  private void endClosing() {
+    machine.completions.add(() -> closingEnded.complete(null));
+  }
+
+  /**
+   * Runs a command on the machine. A lone caller does that itself, which saves a thread switch.
+   * Otherwise the I/O thread does, and sends the requests of many callers in one write.
+   */
+  public void execute(LongConsumer command) {
+    commands.add(command);
+    if (stopped) {
+      lock.lock();
+    } else if (!idle || !lock.tryLock()) {
+      selector.wakeup();
+      return;
+    }
+    try {
+      boolean dueSooner = step();
+      // The command may have ended the last lock of a closed client.
+      if (dueSooner || machine.isClosed()) {
+        selector.wakeup();
+      }
+    } finally {
+      unlockAndComplete();
+    }
+  }
+
+  private void run() {
+    try {
+      while (turn()) {
+        Thread.interrupted(); // A stray interrupt would make every select return at once.
+        selector.select(Math.max(1, Wire.ceilMillis(wakeAt - now())));
+      }
+    } catch (IOException | RuntimeException e) {
+      log.add(Level.ERROR, "the I/O thread failed: the client is closed", e);
+    } finally {
+      terminate();
+    }
+  }
+
+  /** Does everything that is due, and returns whether to go on. */
+  private boolean turn() throws IOException {
+    lock.lock();
+    try {
+      sockets.serveSelected();
+      if (now() >= wakeAt) {
+        // Read first: after a pause of the JVM, a server that has answered must not look silent.
+        selector.selectNow();
+        sockets.serveSelected();
+        machine.timers.run(now());
+        wakeAt = NEVER;
+      }
+      step();
+      if (machine.isDrained()) {
+        return false;
+      }
+      if (machine.isClosed()) {
+        windDown();
+      }
+      return true;
+    } finally {
+      unlockAndComplete();
+    }
+  }
+
+  private void windDown() {
+    if (lifelines != null && !machine.hasOutstandingLock()) {
+      lifelines.close();
+    }
+    if (!closingEnded.isDone() && machine.mayEndClosing()) {
+      endClosing();
+    }
+  }
+
+  /** Runs the commands and carries out their effects. Returns whether a timer is due sooner now. */
+  private boolean step() {
+    // The bound keeps a flood of commands from starving reads and renewals.
+    for (int i = 0; (i < MAX_BATCH || stopped) && !commands.isEmpty(); i++) {
+      commands.remove().accept(now());
+    }
+    if (stopped) {
+      machine.stop(now());
+      return false;
+    }
+    if (!commands.isEmpty()) {
+      selector.wakeup();
+    }
+    sockets.apply(machine);
+    while (!machine.logs.isEmpty()) {
+      Machine.LogEntry entry = machine.logs.remove();
+      if (entry.text() == null) {
+        log.add(entry.level(), entry.message(), null);
+      } else {
+        log.warnLater(entry.text(), entry.message(), null);
+      }
+    }
+    idle = machine.calls.size() == machine.unawaited;
+    connected = machine.pool.isConnected() && !machine.isClosed();
+    // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
+    long before = wakeAt;
+    wakeAt = Math.min(before, machine.timers.next());
+    return wakeAt < before;
+  }
+
+  /** Wakes callers only after the unlock, so that their next call finds the lock free. */
+  private void unlockAndComplete() {
+    List<Runnable> completions;
+    try {
+      completions = List.copyOf(machine.completions);
+      machine.completions.clear();
+    } finally {
+      lock.unlock();
+    }
+    completions.forEach(Runnable::run);
+  }
+
+  private void terminate() {
+    stopped = true;
+    try (selector) {
+      execute(
+          now -> {
+            if (lifelines != null) {
+              lifelines.close();
+            }
+            sockets.close();
+          });
+    } catch (IOException e) {
+      log.add(Level.DEBUG, "cannot close the selector", e);
+    } finally {
+      workers.shutdown();
+      closingEnded.complete(null);
+      log.logCounts(NEVER);
+      // The exit still waits for the last lines of a client that has outlived its close.
+      log.queue.last.thenRun(() -> changeExitHook(Runtime.getRuntime()::removeShutdownHook));
+      queues.forEach(Queue::stop);
+    }
+  }
+}

@@ -1,0 +1,4 @@
+@NullMarked
+package io.github.stilelock.internal.driver;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,0 +1,261 @@
+package io.github.stilelock.internal.machine;
+
+import static io.github.stilelock.internal.machine.Timers.SECOND;
+import static java.util.Objects.requireNonNull;
+
+import java.lang.System.Logger.Level;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The place of one connection to an address, in the rotation or as a further one: SPEC.md 13.2,
+ * 13.5, 13.8 and 13.16.
+ */
+public final class Endpoint {
+  private static final long RECONNECT_EVERY = 3 * SECOND;
+  private static final long KEEP_UNLISTED = 30 * SECOND;
+  private static final long KEEP_FURTHER = 10 * SECOND;
+
+  public final Node node;
+  public final Address address;
+  final boolean further;
+
+  private final Machine machine;
+  private final Timers.Timer reconnect;
+  private final Timers.Timer backoff;
+  private final Timers.Timer dialTimeout;
+  private final Timers.Timer retirement;
+
+  /** Why the earlier IP addresses of this dial failed. */
+  private String failedIps = "";
+
+  private @Nullable Conn connection;
+  private boolean dialling;
+  private boolean demanded;
+  private boolean spare;
+  private boolean usedTls;
+  private String failure = "no connection yet";
+  private int failures;
+  private long dialledAt;
+  private long backoffUntil;
+  private long lastDial;
+  private long lostAt = -1;
+
+  Endpoint(Machine machine, Node node, boolean further) {
+    this.machine = machine;
+    this.node = node;
+    this.address = node.address;
+    this.further = further;
+    this.reconnect = machine.timers.create(this::connect);
+    this.backoff = machine.timers.create(this::demand);
+    this.dialTimeout = machine.timers.create(this::dialTimedOut);
+    this.retirement = machine.timers.create(further ? this::closeIfIdle : this::retire);
+  }
+
+  /** Returns the connection while it is being opened. */
+  @Nullable Conn dialling() {
+    return dialling ? connection : null;
+  }
+
+  /** Returns the connection if its hello was answered. */
+  @Nullable Conn live() {
+    return connection != null && connection.state() == Conn.State.LIVE ? connection : null;
+  }
+
+  /** Returns the connection if it is live and not silent. */
+  @Nullable Conn usable() {
+    return connection != null && connection.isUsable() ? connection : null;
+  }
+
+  /** Whether the server redirected, so that it is asked only if no other serves. */
+  boolean isSpare() {
+    return spare;
+  }
+
+  /** Whether a dial has ended since {@link Pool#dialsEnded} had this value. */
+  boolean wasDialledSince(long dialsEnded) {
+    return lastDial > dialsEnded;
+  }
+
+  /** Whether the last dial succeeded, even if its connection is lost again. */
+  boolean wasReached() {
+    return lastDial > 0 && failures == 0;
+  }
+
+  /** Returns when the last live connection was lost; -1 if none was, and for a further one. */
+  long lostAt() {
+    return lostAt;
+  }
+
+  /** Dials in the background. A closed client dials only for a release. */
+  void connect(long now) {
+    if (!machine.isClosed()) {
+      dial(false, now);
+    }
+  }
+
+  /** Dials for a call that waits, unless there is a connection. */
+  void demand(long now) {
+    if (live() != null) {
+      return;
+    }
+    if (connection != null) {
+      demanded = true;
+      if (connection.target != null) {
+        dialTimeout.setNoLaterThan(now + machine.settings.connectTimeout().toNanos());
+      }
+    } else if (now < backoffUntil) {
+      backoff.setNoLaterThan(backoffUntil);
+    } else {
+      dial(true, now);
+    }
+  }
+
+  private void dial(boolean onDemand, long now) {
+    reconnect.stop();
+    backoff.stop();
+    dialledAt = now;
+    demanded = onDemand;
+    failedIps = "";
+    connection = new Conn(machine, this);
+    dialling = true;
+    machine.dials.add(connection);
+  }
+
+  /** Goes on with the dial at the first IP address of a target. */
+  public void connect(Conn next, Target target, long now) {
+    if (next.state() == Conn.State.CLOSED) {
+      return;
+    }
+    long timeout = machine.settings.connectTimeout().toNanos();
+    boolean patient = !demanded && target.isLast();
+    dialTimeout.set(now + (patient ? Math.max(timeout, RECONNECT_EVERY) : timeout));
+    connection = next;
+    next.target = target;
+    machine.dials.add(next);
+  }
+
+  private void dialTimedOut(long now) {
+    boolean greeting = requireNonNull(connection).state() == Conn.State.GREETING;
+    connection.fail(greeting ? "connected, but the hello timed out" : "connect timed out", now);
+  }
+
+  void connected(Conn opened, long now) {
+    machine.log(lastDial == 0 ? Level.DEBUG : Level.INFO, address + ": connected");
+    endDial();
+    node.connected();
+    if (further) {
+      retirement.set(now + KEEP_FURTHER);
+      return;
+    }
+    promote();
+    if (lostAt >= 0 || failures > 0 || !node.listed) {
+      machine.exitListener.reached(node, now);
+    }
+    machine.reconnected(opened, lostAt, failures > 0, now);
+    failures = 0;
+  }
+
+  void disconnected(String reason, boolean heardFrom, long now) {
+    Target target = requireNonNull(connection).target;
+    connection = null;
+    usedTls = target != null && target.tls() != null;
+    if (dialling && target != null && !target.isLast() && node.endpoints.contains(this)) {
+      failedIps += target + ": " + reason + ", ";
+      connect(new Conn(machine, this), target.rest(), now);
+      return;
+    }
+    failure = dialling && !failedIps.isEmpty() ? failedIps + target + ": " + reason : reason;
+    if (further) {
+      if (dialling || retirement.at() != Timers.NEVER) { // Otherwise it was closed as idle.
+        node.furtherFailed(failure, now);
+      }
+      dialTimeout.stop();
+      retirement.stop();
+      node.endpoints.remove(this);
+      return;
+    }
+    if (dialling) {
+      node.warn("cannot connect: " + failure);
+      endDial();
+      backoffUntil = now + Backoff.after(failures++);
+    } else {
+      node.warn("connection lost: " + reason);
+      lostAt = now;
+    }
+    scheduleRetirement(now);
+    long pause = (long) (RECONNECT_EVERY * (0.9 + 0.2 * machine.random.nextDouble()));
+    reconnect.set((heardFrom ? now : dialledAt) + pause);
+  }
+
+  private void endDial() {
+    dialling = false;
+    dialTimeout.stop();
+    lastDial = ++machine.pool.dialsEnded;
+  }
+
+  /** The server is new, or a redirect names it. */
+  void promote() {
+    spare = false;
+    if (live() != null) {
+      retirement.stop();
+    }
+  }
+
+  /** The server redirected. */
+  void demote(long now) {
+    if (further) {
+      node.endpoints.stream().filter(other -> !other.further).forEach(other -> other.demote(now));
+    } else {
+      spare = true;
+      scheduleRetirement(now);
+    }
+  }
+
+  private void scheduleRetirement(long now) {
+    if (!node.listed) {
+      retirement.setNoLaterThan(now + KEEP_UNLISTED);
+    }
+  }
+
+  private void retire(long now) {
+    machine.pool.remove(this);
+    machine.exitListener.retired(node);
+    node.endpoints.remove(this);
+    if (connection != null) {
+      connection.fail("the address is not listed and has not served for 30 seconds", now);
+    }
+    reconnect.stop();
+    backoff.stop();
+    retirement.stop();
+    machine.connectionsChanged(now);
+  }
+
+  private void closeIfIdle(long now) {
+    long at = requireNonNull(connection).usedAt(now) + KEEP_FURTHER;
+    if (now < at) {
+      retirement.set(at);
+    } else {
+      connection.fail("the further connection is idle", now);
+    }
+  }
+
+  boolean isUnauthorized() {
+    return live() == null && failure.contains(Conn.HELLO_REFUSED + "unauthorized");
+  }
+
+  /** Whether the server asks for the secret, which an unlisted address gets only over TLS. */
+  boolean needsWithheldSecret() {
+    return !node.listed && !usedTls && isUnauthorized();
+  }
+
+  String status() {
+    if (live() == null) {
+      boolean preparing = connection != null && connection.target == null && lastDial == 0;
+      return preparing ? "waiting for the name lookup or the secret" : failure;
+    }
+    if (usable() == null) {
+      return "silent";
+    }
+    return spare ? "redirects" : "connected";
+  }
+}

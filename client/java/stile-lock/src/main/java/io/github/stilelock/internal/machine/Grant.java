@@ -1,0 +1,641 @@
+package io.github.stilelock.internal.machine;
+
+import static io.github.stilelock.internal.machine.Timers.MILLISECOND;
+import static io.github.stilelock.internal.machine.Timers.NEVER;
+import static io.github.stilelock.internal.machine.Timers.SECOND;
+
+import io.github.stilelock.ForbiddenException;
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.StileException;
+import io.github.stilelock.UnsupportedException;
+import java.lang.System.Logger.Level;
+import java.lang.ref.Reference;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** A granted lock and its lease: SPEC.md 13.11. Any thread may call the public methods. */
+public final class Grant {
+  /** The client counts on only so much of a lease, because its clock may be slow: SPEC.md 7.4. */
+  private static final long COUNTED_PERCENT = 99;
+
+  private static final long MAX_LEADER_NOTICE = 10 * SECOND;
+  private static final long RETRY_FORBIDDEN = 3 * SECOND;
+  private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
+  private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
+  private static final String RAN_OUT = "its lease ended before it was renewed";
+  static final String ENDED_BY_SERVER = "the server had ended it";
+
+  final String token;
+  private final Machine machine;
+  private final Terms terms;
+  private final long mishapsAtGrant;
+  private final Timers.Timer timer;
+  private final CompletableFuture<String> lost = new CompletableFuture<>();
+
+  /** The first keep is under way. The others wait, so that they take effect in order. */
+  private final Deque<Keep> keeps = new ArrayDeque<>(1);
+
+  private volatile @Nullable Reference<?> handle;
+  private volatile @Nullable Thread owner;
+  private volatile long leaseMillis;
+  private volatile long leaseEnd;
+
+  /** What an error names. It does not shrink with the renewals under an account's max-hold. */
+  private volatile long wholeLeaseMillis;
+
+  /** When the lock has been held for its maxHold: SPEC.md 13.28. */
+  private volatile long holdEnd = NEVER;
+
+  /** A leader's notice before the last renewal, if that still applies. */
+  private volatile long leastNotice;
+
+  /** Why the holder can no longer rely on the lock; null while it can. */
+  private volatile @Nullable String endReason;
+
+  private volatile boolean lossAnnounced;
+  private volatile boolean blockReturnedFuture;
+
+  /** For the caller that has got or renewed this grant to write. */
+  private volatile @Nullable String warning;
+
+  /** Null unless the lock was resumed. */
+  private volatile @Nullable Claim claim;
+
+  /** Null unless this grant is a claim. It runs when the claim is lost. */
+  private @Nullable Runnable onClaimLoss;
+
+  private Conn connection;
+  private long leaseStart;
+  private long renewNotBefore;
+
+  /** When a server last showed that the lock is held; never, until the caller has it. */
+  private long shownAt = NEVER;
+
+  /** When the client read the grant, or the answer to the last keep. */
+  private long answeredAt;
+
+  private boolean renews;
+  private boolean ended;
+  private boolean released;
+
+  /** The shortest lease among unanswered keeps. A server may read one after a newer keep. */
+  private long leaseCapMillis = Long.MAX_VALUE;
+
+  Grant(Machine machine, Terms terms, String token, Conn connection) {
+    this.machine = machine;
+    this.terms = terms;
+    this.token = token;
+    this.connection = connection;
+    this.renews = terms.renews();
+    this.mishapsAtGrant = machine.mishaps;
+    this.timer = machine.timers.create(this::onTimer);
+    machine.grants.put(token, this);
+  }
+
+  public long token() {
+    return Long.parseUnsignedLong(token);
+  }
+
+  public long leaseMillis() {
+    return leaseMillis;
+  }
+
+  /** Returns what is left of the lease, or 0 if the lock is released or lost. */
+  public long remaining(long now) {
+    long own = endReason == null && now < holdEnd ? Math.max(0, leaseEnd - now) : 0;
+    return claim == null ? own : Math.min(own, claim.remaining(now));
+  }
+
+  synchronized void warnCaller(String message) {
+    queueWarning();
+    warning = message;
+  }
+
+  public @Nullable String takeWarning() {
+    if (warning == null) {
+      return null;
+    }
+    synchronized (this) {
+      String taken = warning;
+      warning = null;
+      return taken;
+    }
+  }
+
+  /** A warning must not vanish if no caller comes to take it. */
+  void queueWarning() {
+    String message = takeWarning();
+    if (message != null) {
+      machine.log(Level.WARNING, message);
+    }
+  }
+
+  long leaseEnd() {
+    return leaseEnd;
+  }
+
+  boolean lossAnnounced() {
+    return lossAnnounced;
+  }
+
+  public @Nullable Claim claim() {
+    return claim;
+  }
+
+  /** From now on the lock is lost with its claim: SPEC.md 13.22. */
+  void resumedWith(Claim claim) {
+    this.claim = claim;
+    claim.onLoss(
+        () -> {
+          announceLoss(withLength("its claim has ended, so another caller may have resumed it"));
+          forget();
+        });
+  }
+
+  void claimFor(Runnable onLoss) {
+    onClaimLoss = onLoss;
+  }
+
+  public boolean isLost(long now) {
+    // In this order, a release by another thread does not look like a loss.
+    return (remaining(now) == 0 && endReason == null) || lossAnnounced;
+  }
+
+  /** Returns a future that completes with a message when the lock is lost. */
+  public CompletableFuture<String> lost() {
+    return lost;
+  }
+
+  /** Says why the lock is lost. The caller's thread may notice that before the client's does. */
+  public String lossMessage(long now) {
+    String reason = endReason;
+    if (reason == null && now < holdEnd) {
+      reason = "was lost: " + withLength(RAN_OUT);
+    }
+    return this + " " + (reason == null ? "was lost" : reason);
+  }
+
+  /** The length shows a wrong unit: SPEC.md 13.33. */
+  private String withLength(String reason) {
+    return reason + " (the lease was " + Wire.seconds(wholeLeaseMillis) + " s)";
+  }
+
+  /** Stops the renewal once this reference is cleared. */
+  public void renewWhileReachable(Reference<?> handle) {
+    this.handle = handle;
+  }
+
+  /** Stops the renewal once this thread has ended. */
+  public void renewWhileAlive(Thread owner) {
+    this.owner = owner;
+  }
+
+  /** Whether the lock is renewed, but so little of its lease is left that a leader should stop. */
+  public boolean isInDanger(long now) {
+    return terms.renews() && remaining(now) < leaderNotice(leaseMillis * MILLISECOND);
+  }
+
+  private long leaderNotice(long lease) {
+    return Math.max(leastNotice, Math.min(lease / 3, MAX_LEADER_NOTICE));
+  }
+
+  long millisLeft(long now) {
+    return Math.max(1, (leaseEnd - now) / MILLISECOND);
+  }
+
+  private long maxHoldMillis() {
+    if (terms.maxHoldMillis() != Terms.CLIENTS_MAX_HOLD) {
+      return terms.maxHoldMillis();
+    }
+    return terms.leads() ? Wire.NO_LIMIT : machine.settings.maxHoldMillis();
+  }
+
+  void handOut(long now) {
+    if (maxHoldMillis() != Wire.NO_LIMIT) {
+      holdEnd = now + maxHoldMillis() * MILLISECOND;
+    }
+    shownAt = now;
+    answeredAt = now;
+    machine.unreleased.add(this);
+    schedule();
+  }
+
+  /** Asks whether a lock that was held over a lost connection still is: SPEC.md 13.18. */
+  void checkIfHeldAt(long lostAt, long now) {
+    if (shownAt > lostAt || !keeps.isEmpty() || !checkLease(now)) {
+      return;
+    }
+    if (renews) {
+      renew(now);
+    } else {
+      keep(new Keep(machine, this, millisLeft(now), Keep.Purpose.CHECK), now);
+    }
+  }
+
+  Conn connection() {
+    return connection;
+  }
+
+  void setLease(long start, long millis) {
+    leaseStart = start;
+    leaseMillis = millis;
+    wholeLeaseMillis = Math.max(wholeLeaseMillis, Math.min(millis, leaseCapMillis));
+    leaseEnd = count(start, Math.min(millis, leaseCapMillis));
+  }
+
+  /** Returns until when the client counts on a lease that began no earlier than {@code start}. */
+  private static long count(long start, long millis) {
+    return start + millis * (MILLISECOND * COUNTED_PERCENT / 100);
+  }
+
+  /** Returns the length of the lease that the count stands for, in nanoseconds. */
+  private long countedLease() {
+    return (leaseEnd - leaseStart) / COUNTED_PERCENT * 100;
+  }
+
+  /** Sets the timer to the next renewal or to the loss, whichever comes first. */
+  void schedule() {
+    if (!ended) {
+      long lossAt = Math.min(holdEnd, endReason == null ? noticeAt() : leaseEnd);
+      timer.set(Math.min(renewalAt(), lossAt));
+    }
+  }
+
+  private long renewalAt() {
+    return renews && keeps.isEmpty()
+        ? Math.max(leaseStart + thirdOfLease(), renewNotBefore)
+        : NEVER;
+  }
+
+  private long noticeAt() {
+    return terms.leads() ? leaseEnd - leaderNotice(countedLease()) : leaseEnd;
+  }
+
+  private long thirdOfLease() {
+    return countedLease() / 3;
+  }
+
+  private void onTimer(long now) {
+    if (ended) {
+      machine.unreleased.remove(this); // The count of a lost lock has ended.
+      return;
+    }
+    if (!checkLease(now)) {
+      return;
+    }
+    if (now >= noticeAt()) {
+      // The renewal goes on, to keep the next leader out until this one has stopped.
+      announceLoss(withLength("its lease is about to end"));
+    }
+    if (now >= renewalAt()) {
+      renew(now);
+    }
+    schedule();
+  }
+
+  private void renew(long now) {
+    Reference<?> reference = handle;
+    boolean collected = reference != null && reference.refersTo(null);
+    if (collected || (owner != null && !owner.isAlive())) {
+      renews = false;
+      String fate =
+          collected
+              ? " was garbage collected without being closed"
+              : " was not unlocked by the thread \"" + owner.getName() + "\", which has ended";
+      machine.warn("a lock was never closed", this + fate + ": its lease will run out");
+    } else {
+      keep(new Keep(machine, this, Math.max(1, leaseMillis), Keep.Purpose.AUTOMATIC), now);
+    }
+  }
+
+  /** Returns whether the lease still runs, and loses the lock if it has ended. */
+  boolean checkLease(long now) {
+    if (!ended && holdEnd <= Math.min(now, leaseEnd)) {
+      String reason = "it was held for its maxHold of " + Wire.seconds(maxHoldMillis()) + " s";
+      machine.warn("a lock was held for its maxHold", this + " was lost: " + reason);
+      lose(reason);
+    } else if (now >= leaseEnd) {
+      lose(withLength(RAN_OUT));
+    } else if (claim != null) {
+      claim.checkLease(now);
+    }
+    return !ended;
+  }
+
+  void lose(String reason) {
+    announceLoss(reason);
+    end();
+    if (machine.unreleased.contains(this)) {
+      timer.set(leaseEnd);
+    }
+  }
+
+  /** Whether closing waits for the release. Leader elections such as Spring's hold a view. */
+  boolean delaysClosing() {
+    return (terms.inBlock() && !blockReturnedFuture) || owner != null;
+  }
+
+  /** Nothing interrupts the work behind a future, so closing does not wait for that work. */
+  public void blockReturnedFuture() {
+    blockReturnedFuture = true;
+  }
+
+  /** Asks the work to stop, and leaves the release to the holder: SPEC.md 13.31. */
+  void clientClosed(long now) {
+    if (onClaimLoss != null) {
+      return; // A claim ends with its lock.
+    }
+    renews = false;
+    keeps.removeIf(Keep::isDone);
+    if (!keeps.isEmpty()) {
+      startNextKeep(now); // Only a final keep outlives the close.
+      return;
+    }
+    announceLoss("the client was closed");
+    if (claim != null) {
+      handOn(now); // The API has no block that holds a resumed lock.
+    }
+  }
+
+  private void announceLoss(String reason) {
+    if (endReason == null) {
+      String message = this + " was lost: " + reason;
+      lossAnnounced = true;
+      endReason = "was lost: " + reason;
+      machine.completions.add(() -> lost.complete(message));
+      if (onClaimLoss != null) {
+        onClaimLoss.run();
+      }
+    }
+  }
+
+  private void end() {
+    if (ended) {
+      return;
+    }
+    ended = true;
+    queueWarning();
+    if (endReason == null) {
+      endReason = "was released";
+    }
+    machine.grantEnded(token);
+    timer.stop();
+    for (Keep keep : keeps) {
+      keep.fail(notHeld(keep.mayHaveHappened()));
+    }
+    keeps.clear();
+    if (claim != null) {
+      claim.lockEnded(leaseMillis);
+    }
+  }
+
+  LeaseLostException notHeld(boolean mayHaveHappened) {
+    return new LeaseLostException(this + " " + endReason, mayHaveHappened);
+  }
+
+  public void keep(Keep keep, long now) {
+    if (keep.purpose == Keep.Purpose.FINAL && keep.record.isEmpty()) {
+      machine.exitListener.untie(terms.key(), token, now);
+    }
+    if (keep.releases()) {
+      machine.unreleased.remove(this);
+    }
+    boolean renewsAfterClose = machine.isClosed() && lossAnnounced && !keep.releases();
+    if (!checkLease(now) || renewsAfterClose) {
+      keep.fail(notHeld(false));
+      return;
+    }
+    if (keep.purpose == Keep.Purpose.FINAL) {
+      renews = false;
+      holdEnd = NEVER;
+    }
+    machine.calls.add(keep);
+    keeps.add(keep);
+    if (keeps.size() == 1) {
+      keep.proceed(now);
+    }
+  }
+
+  Pending sendKeep(Conn over, long millis, Pending.Owner owner, long now) {
+    return over.send(Wire.keep(terms.key(), token, millis), terms.key(), token, owner, now);
+  }
+
+  Pending askForHolder(Conn over, Keep check, long now) {
+    return over.send(Wire.who(terms.key()), terms.key(), "", check, now);
+  }
+
+  /** From now on a release could remove the record: SPEC.md 13.23. */
+  Pending sendRecord(Conn over, long millis, String record, Pending.Owner owner, long now) {
+    released = true;
+    return over.send(
+        Wire.finish(terms.key(), token, millis, record), terms.key(), token, owner, now);
+  }
+
+  public void stopRenewing(long now) {
+    renews = false;
+    schedule();
+  }
+
+  /** A server may read the keep at any time from now on, and it may shorten the lease. */
+  void keepSent(Keep.Purpose purpose, long millis, long now) {
+    if (purpose == Keep.Purpose.MANUAL) {
+      wholeLeaseMillis = Math.min(wholeLeaseMillis, millis);
+    }
+    if (millis < leaseMillis) {
+      leastNotice = 0;
+    }
+    leaseEnd = Math.min(leaseEnd, count(now, millis));
+    schedule();
+  }
+
+  void keepUnanswered(long millis) {
+    leaseCapMillis = Math.min(leaseCapMillis, millis);
+  }
+
+  /** Caps the counts by a keep that was sent before the lock is handed out: SPEC.md 13.11. */
+  void capByEarlierKeep(long millis) {
+    keepUnanswered(millis);
+    setLease(leaseStart, leaseMillis);
+  }
+
+  void kept(Keep keep, Pending request, long millis, long now) {
+    if (keep.purpose == Keep.Purpose.FINAL) {
+      keep.succeed(null);
+      forget();
+      return;
+    }
+    if (checkLease(now) && !keep.isDone()) {
+      connection = request.connection;
+      shownAt = request.sentAt;
+      answeredAt = now;
+      if (keep.purpose == Keep.Purpose.CHECK) {
+        leaseEnd = Math.min(leaseEnd, count(request.sentAt, millis));
+      } else {
+        if (keep.purpose == Keep.Purpose.AUTOMATIC) {
+          allowForShrinking(request.sentAt, millis, now);
+        } else if (onClaimLoss == null) {
+          machine.shortened.check(
+              this, terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
+        }
+        setLease(request.sentAt, millis);
+      }
+    }
+    endKeep(keep, now);
+  }
+
+  /** Of several holders, the answer names only the one with the lowest token: SPEC.md 13.18. */
+  void checked(Keep check, Pending request, Answer holder, long now) {
+    int order = Long.compareUnsigned(Long.parseUnsignedLong(holder.value()), token());
+    boolean mayShare = order < 0 && holder.holders() > 1;
+    if (order == 0) {
+      leaseEnd = Math.min(leaseEnd, count(request.sentAt, holder.leaseMillis()));
+    } else if (!mayShare) {
+      lose(ENDED_BY_SERVER);
+      return;
+    }
+    connection = request.connection;
+    shownAt = request.sentAt;
+    endKeep(check, now);
+  }
+
+  private void endKeep(Keep keep, long now) {
+    if (checkLease(now) && keeps.remove(keep)) {
+      keep.succeed(null);
+      startNextKeep(now);
+    }
+  }
+
+  /**
+   * Under an account's max-hold, renewals get ever shorter leases with the same end: SPEC.md 10.5.
+   * That must neither use up a leader's notice nor end in a burst of keeps.
+   */
+  private void allowForShrinking(long start, long millis, long now) {
+    long notice = leaderNotice(countedLease());
+    boolean keepsEnd = count(start, millis) + notice / 2 >= leaseEnd;
+    leastNotice = keepsEnd ? notice : 0;
+    if (keepsEnd && millis < leaseMillis * 3 / 4) {
+      renewNotBefore = now + FollowUp.RESEND_EVERY;
+    }
+  }
+
+  void keepFailed(Keep keep, StileException error, long now) {
+    keeps.remove(keep);
+    keep.fail(error);
+    if (!keep.record.isEmpty()) {
+      forget();
+    }
+    if (keep.purpose == Keep.Purpose.AUTOMATIC) {
+      renews &= !(error instanceof UnsupportedException);
+      renewNotBefore =
+          now + (error instanceof ForbiddenException ? RETRY_FORBIDDEN : FollowUp.RESEND_EVERY);
+      machine.warn("a renewal failed", String.valueOf(error.getMessage()));
+    }
+    startNextKeep(now);
+  }
+
+  private void startNextKeep(long now) {
+    if (!keeps.isEmpty()) {
+      keeps.getFirst().proceed(now);
+    }
+    schedule();
+  }
+
+  public Delivery newRelease() {
+    return Delivery.ofToken(machine, terms.key(), token).before(claim);
+  }
+
+  private boolean isHeld(long now) {
+    return checkLease(now) && endReason == null;
+  }
+
+  /** Ends the renewal and releases the lock. */
+  public void release(Delivery release, long now) {
+    if (isHeld(now)) {
+      forget();
+      release.start(connection, leaseEnd, now);
+    } else {
+      releaseLost(release, now);
+    }
+  }
+
+  /** Sends the final keep of a job. A loss has asked the job to stop, so it may be half done. */
+  void finish(Keep keep, long now) {
+    if (isHeld(now)) {
+      keep(keep, now);
+    } else {
+      releaseLost(keep, now);
+    }
+  }
+
+  /**
+   * Releases a lost lock, and fails the holder's call with the loss: SPEC.md 13.28. The call waits
+   * for the answer only after the close, because the process is then about to exit: SPEC.md 13.31.
+   */
+  private void releaseLost(Call<?> call, long now) {
+    Delivery release = releaseInBackground(now);
+    LeaseLostException loss = notHeld(false);
+    if (release != null && machine.isClosed() && now < leaseEnd) {
+      release.result.whenComplete((none, error) -> call.result.completeExceptionally(loss));
+    } else {
+      call.fail(loss);
+    }
+  }
+
+  /** Like {@link #release}, for a block that need not wait for the answer: SPEC.md 13.24. */
+  public void releaseFast(Delivery release, CompletableFuture<@Nullable Void> blockEnd, long now) {
+    // A node does not announce that the active role has moved.
+    boolean heardLately = now - answeredAt <= MAX_SILENCE_FOR_FAST_RELEASE;
+    // The release of a resumed lock has several steps.
+    if (heardLately && claim == null && remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
+      release.endBlockWhenWritten(blockEnd, mishapsAtGrant);
+    }
+    release(release, now);
+  }
+
+  /** Leaves the lock to another client. A lost lock stays for its release: SPEC.md 13.22. */
+  public void detach(CompletableFuture<@Nullable Void> result, long now) {
+    if (isHeld(now)) {
+      handOn(now);
+      machine.completions.add(() -> result.complete(null));
+    } else {
+      machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
+    }
+  }
+
+  /** Ends the grant here, and lets another caller resume it at once. */
+  private void handOn(long now) {
+    machine.exitListener.untie(terms.key(), token, now);
+    forget();
+    if (claim != null) {
+      claim.release(now);
+    }
+  }
+
+  /** Ends the grant here, and sends nothing more for it. */
+  void forget() {
+    released = true;
+    machine.unreleased.remove(this);
+    timer.stop();
+    end();
+  }
+
+  /** Returns the release, or null if none may be sent. */
+  @Nullable Delivery releaseInBackground(long now) {
+    boolean mayBeResumedElsewhere = claim != null && claim.remaining(now) == 0;
+    boolean sends = !released && !mayBeResumedElsewhere;
+    forget();
+    if (!sends) {
+      return null;
+    }
+    Delivery release = newRelease();
+    release.start(connection, leaseEnd, now);
+    return release;
+  }
+
+  @Override
+  public String toString() {
+    return "lock \"" + Wire.show(terms.key()) + "\"";
+  }
+}

@@ -1,0 +1,344 @@
+package io.github.stilelock.internal.machine;
+
+import static io.github.stilelock.internal.machine.Timers.SECOND;
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.NoActiveException;
+import io.github.stilelock.NoConnectionException;
+import io.github.stilelock.RefusedException;
+import io.github.stilelock.UnsupportedException;
+import io.github.stilelock.internal.NoValuesYet;
+import io.github.stilelock.internal.machine.Seeker.Fit;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The search of one call for the active server: SPEC.md 13.7. Each round asks every live connection
+ * once, and dials every address that is down.
+ */
+final class Route {
+  static final long RETRY_FOR = 10 * SECOND;
+
+  /** A server that is not active holds a request for less than this: SPEC.md 12.3. */
+  private static final long MAX_HOLD = 3 * SECOND;
+
+  /** How many connections to one address may have room, and yet not suit a call. */
+  private static final int MAX_UNSUITED = 8;
+
+  private final Machine machine;
+  private final Seeker<?> call;
+  private final Timers.Timer pause;
+  private final List<Conn> asked = new ArrayList<>(2);
+  private final Map<Address, String> seen = new HashMap<>();
+  private @Nullable Endpoint redirect;
+  private int rounds;
+  private long dialsBeforeRound;
+  private long startedAt;
+  private boolean declined;
+  private boolean hasAsked;
+
+  /** A server has kept a request of the call for longer than the longest pause. */
+  private boolean hasWaited;
+
+  Route(Machine machine, Seeker<?> call) {
+    this.machine = machine;
+    this.call = call;
+    this.pause = machine.timers.create(this::nextRound);
+  }
+
+  void start(long now) {
+    startedAt = now;
+    resetRound();
+  }
+
+  void stop() {
+    pause.stop();
+  }
+
+  /** Goes on from where the call before this one in its line has ended. */
+  void takeOver(Route earlier) {
+    startedAt = Math.max(startedAt, earlier.startedAt);
+    dialsBeforeRound = Math.max(dialsBeforeRound, earlier.dialsBeforeRound);
+    earlier.seen.forEach(seen::putIfAbsent);
+  }
+
+  /** Returns the connection to ask next, or null if the call now waits or has failed. */
+  @Nullable Conn next(long now) {
+    Conn named = named();
+    if (named != null && call.missingProfile(named) != null) {
+      if (mayGainProfile(named, now)) {
+        call.waitIn(machine.awaitingConnection);
+      } else {
+        failUnsupported(named, now);
+      }
+      return null;
+    }
+    boolean rotates = named == null || !mayAsk(named);
+    Conn first = rotates ? best() : named;
+    if (first == null) {
+      redirect = null;
+      roundFailed(now);
+      return null;
+    }
+    Conn next = call.fit(first).isGood() ? first : beside(first, now);
+    if (next == null) {
+      return null;
+    }
+    if (rotates && call instanceof Acquire) {
+      machine.pool.advancePast(first.endpoint);
+    }
+    use(first);
+    return use(next);
+  }
+
+  /** Notes that the call asks this connection now. */
+  Conn use(Conn connection) {
+    redirect = null;
+    hasAsked = true;
+    if (!asked.contains(connection)) {
+      asked.add(connection);
+    }
+    return connection;
+  }
+
+  /** Whether the call may ask this connection out of turn. */
+  boolean mayPrefer(Conn connection) {
+    return named() == null && mayAsk(connection);
+  }
+
+  /** Whether a redirect, or the rotation for the first request, leads to another address. */
+  boolean leadsAwayFrom(Conn connection) {
+    Conn next = hasAsked ? named() : best();
+    return next != null
+        && mayAsk(next)
+        && !next.endpoint.address.equals(connection.endpoint.address)
+        && (hasAsked || call.fit(next).isGood());
+  }
+
+  private @Nullable Conn named() {
+    return redirect == null ? null : redirect.usable();
+  }
+
+  private @Nullable Conn best() {
+    Conn best = null;
+    Fit bestFit = Fit.FULL;
+    for (Conn connection : machine.pool.usable()) {
+      if (bestFit == Fit.FREE || (best != null && connection.endpoint.isSpare())) {
+        break;
+      }
+      Fit fit = call.fit(connection);
+      if (mayAsk(connection) && (best == null || fit.compareTo(bestFit) < 0)) {
+        best = connection;
+        bestFit = fit;
+      }
+    }
+    return best;
+  }
+
+  /** Looks for a better connection to the same address, and may open one: SPEC.md 13.16. */
+  private @Nullable Conn beside(Conn first, long now) {
+    Node node = first.endpoint.node;
+    Conn best = first;
+    Fit bestFit = call.fit(first);
+    int unsuited = 0;
+    for (Endpoint endpoint : node.endpoints) {
+      Conn connection = endpoint.usable();
+      if (connection == null || !connection.hasRoomToWait()) {
+        continue;
+      }
+      Fit fit = mayAsk(connection) ? call.fit(connection) : Fit.FULL;
+      if (fit.isGood()) {
+        return connection;
+      }
+      if (fit != Fit.NEEDS_NEW_NONCE) {
+        unsuited++;
+      }
+      if (fit.compareTo(bestFit) < 0) {
+        best = connection;
+        bestFit = fit;
+      }
+    }
+    boolean wanted = bestFit == Fit.FULL || call.isBehindOwnKey() || call.needsPromptAnswer();
+    Conn dial = wanted && unsuited < MAX_UNSUITED ? node.dialFurther(now) : null;
+    if (dial != null) {
+      call.waitIn(dial.backlog);
+    } else if (bestFit != Fit.FULL) {
+      return best;
+    } else if (!call.isBehindOwnKey()) {
+      noRoom(node, now);
+    }
+    return null;
+  }
+
+  private void noRoom(Node node, long now) {
+    seen.put(node.address, ("all connections are full; " + node.failure()).strip());
+    if (keepTrying(true, false, now)) {
+      call.waitIn(machine.awaitingConnection);
+    } else {
+      String message = call + ": no connection has room for it " + this;
+      call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
+    }
+  }
+
+  private boolean mayAsk(Conn connection) {
+    return !asked.contains(connection) && call.mayUse(connection);
+  }
+
+  /** Every live connection was asked in vain. */
+  private void roundFailed(long now) {
+    Conn incapable = null;
+    boolean capable = false;
+    boolean dialling = false;
+    for (Endpoint endpoint : machine.pool.endpoints) {
+      Conn live = endpoint.live();
+      if (live != null && call.missingProfile(live) == null) {
+        capable = true;
+      } else if (live != null) {
+        incapable = incapable != null && incapable.supports("cluster") ? incapable : live;
+        dialling |= mayGainProfile(live, now);
+      } else if (!endpoint.wasDialledSince(dialsBeforeRound)) {
+        endpoint.demand(now);
+        dialling = true;
+      }
+    }
+    boolean connected = capable || incapable != null;
+    if (incapable != null && !capable && !dialling) {
+      failUnsupported(incapable, now);
+    } else if (keepTrying(connected, dialling, now)) {
+      call.waitIn(machine.awaitingConnection);
+    } else if (connected) {
+      String message = call + ": no server is active " + this;
+      call.giveUp(new NoActiveException(message, call.mayHaveHappened()), now);
+    } else if (call instanceof Query
+        && machine.pool.endpoints.stream().anyMatch(Endpoint::isUnauthorized)) {
+      // A watch outlasts servers that cannot be reached, but must not hide a wrong secret.
+      call.giveUp(new RefusedException(call + ": refused " + this, false, "unauthorized"), now);
+    } else {
+      String message = call + ": no server could be reached " + this;
+      call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
+    }
+  }
+
+  /** Schedules the next round if time is left. Returns whether there is anything to wait for. */
+  private boolean keepTrying(boolean connected, boolean dialling, long now) {
+    long nextRound = now + (connected && dialling ? Backoff.MAX : Backoff.after(rounds));
+    if (pause.at() <= nextRound) {
+      return true;
+    }
+    Duration retryFor = machine.settings.retryFor();
+    long limit = startedAt + (retryFor == null ? RETRY_FOR : retryFor.toNanos());
+    boolean reached = machine.pool.endpoints.stream().anyMatch(Endpoint::wasReached);
+    boolean dialsAgain = retryFor != null || (hasWaited && reached);
+    if ((connected || (dialsAgain && !dialling)) && nextRound <= limit) {
+      pause.set(nextRound);
+      return true;
+    }
+    return dialling;
+  }
+
+  /** A cluster may begin to list the profile "value" while a connection is open: SPEC.md 13.20. */
+  private boolean mayGainProfile(Conn connection, long now) {
+    return "value".equals(call.missingProfile(connection))
+        && connection.refreshProfiles(now, startedAt);
+  }
+
+  private void failUnsupported(Conn connection, long now) {
+    String profile = requireNonNull(call.missingProfile(connection));
+    if (!profile.equals("value") || !connection.supports("cluster")) {
+      failUnsupported(profile, now);
+      return;
+    }
+    var cause = new NoValuesYet();
+    String message = call + ": the cluster does not support values yet: " + cause.getMessage();
+    var error = new UnsupportedException(message, call.mayHaveHappened());
+    error.initCause(cause);
+    call.giveUp(error, now);
+  }
+
+  /** Moves on from a node that has listed too much. The active node may have values. */
+  void valueRefused(Pending request, long now) {
+    if (request.connection.supports("cluster")) {
+      request.connection.refusedValue(request, now);
+      failed(request, "has no values", now);
+      call.proceed(now);
+    } else {
+      failUnsupported("value", now);
+    }
+  }
+
+  void failUnsupported(String profile, long now) {
+    String feature = profile.equals("share") ? "shared locks" : "the profile \"" + profile + "\"";
+    String message = call + ": the servers do not support " + feature + ": upgrade them";
+    call.giveUp(new UnsupportedException(message, call.mayHaveHappened()), now);
+  }
+
+  private void nextRound(long now) {
+    resetRound();
+    rounds++;
+    if (machine.awaitingConnection.remove(call)) {
+      call.proceed(now);
+    }
+  }
+
+  private void resetRound() {
+    asked.clear();
+    redirect = null;
+    pause.stop();
+    dialsBeforeRound = machine.pool.dialsEnded;
+  }
+
+  /** Has the call ask this connection again. */
+  void restartAt(Conn connection) {
+    resetRound();
+    redirect = connection.endpoint;
+  }
+
+  void redirected(Pending request, Answer answer, long now) {
+    failed(request, "redirects to " + Wire.show(answer.value()), now);
+    redirect = machine.pool.follow(request.connection, answer, now);
+  }
+
+  void declined(Pending request, Answer answer, long now) {
+    failed(request, "answered " + answer.explanation(), now);
+    declined = true;
+  }
+
+  void unanswered(Pending request, String reason, long now) {
+    failed(request, reason, now);
+    // Without the limit, a server that drops each request would keep the call going for ever.
+    if (now > request.sentAt + Backoff.MAX && now < startedAt + RETRY_FOR) {
+      resetRound(); // What the other servers said is out of date.
+    }
+  }
+
+  private void failed(Pending request, String reason, long now) {
+    seen.put(request.connection.endpoint.address, reason);
+    hasWaited |= now > request.sentAt + Backoff.MAX;
+    if (now > request.sentAt + MAX_HOLD) {
+      // The request stood in a queue, so the call gets the full time for this failover.
+      startedAt = now;
+      declined = false;
+      rounds = 0;
+    }
+  }
+
+  /** Whether the time for the search is over, and that for a last held request as well. */
+  boolean isOverdue(long now) {
+    long retryFor = Math.max(RETRY_FOR, machine.settings.retryForOrDefault().toNanos());
+    return now - startedAt >= retryFor + MAX_HOLD;
+  }
+
+  /** Whether a timeout may come from a server that only held the request. */
+  boolean mayHaveBeenHeld(Pending request, long now) {
+    return declined && now <= request.sentAt + MAX_HOLD;
+  }
+
+  @Override
+  public String toString() {
+    return machine.pool.describe(seen);
+  }
+}

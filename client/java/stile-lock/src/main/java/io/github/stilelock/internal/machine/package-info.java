@@ -1,0 +1,4 @@
+@NullMarked
+package io.github.stilelock.internal.machine;
+
+import org.jspecify.annotations.NullMarked;

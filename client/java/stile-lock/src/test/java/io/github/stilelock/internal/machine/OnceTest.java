@@ -1,0 +1,322 @@
+package io.github.stilelock.internal.machine;
+
+import static io.github.stilelock.internal.machine.Timers.MILLISECOND;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.OnceResult;
+import io.github.stilelock.StileException;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.ZoneId;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+/** SPEC.md 13.23, in virtual time. */
+class OnceTest implements Once.Host {
+  private static final Period MINUTE =
+      new Period() {
+        @Override
+        public Instant until(Instant called) {
+          return called.plus(SKEW).truncatedTo(ChronoUnit.MINUTES).plusSeconds(60);
+        }
+
+        @Override
+        public Instant horizon(Instant called, Duration wait) {
+          return called.plus(SKEW);
+        }
+
+        @Override
+        public Duration longest() {
+          return Duration.ofMinutes(1);
+        }
+      };
+
+  private final World world = new World(1);
+  private final World.Server server = world.servers.get(0);
+  private final ModelServer table = new ModelServer(world, "job");
+  private final List<String> warnings = new ArrayList<>();
+  private final Random random = new Random(1);
+  private final Map<Instant, Integer> successes = new HashMap<>();
+  private final Map<String, Integer> outcomes = new HashMap<>();
+
+  @Override
+  public Instant now() {
+    return Instant.EPOCH.plusNanos(world.now);
+  }
+
+  @Override
+  public void warn(String text, String message) {
+    warnings.add(message);
+  }
+
+  @Override
+  public void sleep(Duration duration) {
+    world.run(Wire.ceilMillis(duration.toNanos()));
+  }
+
+  @Override
+  public <T> T await(CompletableFuture<T> future) {
+    for (int step = 1; !future.isDone(); step = Math.min(2 * step, 100)) {
+      world.run(step);
+    }
+    if (World.failure(future) instanceof RuntimeException e) {
+      throw e;
+    }
+    return future.join();
+  }
+
+  private Once once() {
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    return new Once(world.machine, command -> command.accept(world.now), this, terms, MINUTE);
+  }
+
+  @Test
+  void exactlyOneSuccessInEachPeriod() throws InterruptedException {
+    server.on("ARKCWF", this::receive);
+    for (int minute = 1; minute <= 3000; minute++) {
+      world.run(
+          Math.max(0, minute * 60_000L - 4000 + random.nextInt(8000) - world.now / MILLISECOND));
+      Instant until = MINUTE.until(now());
+      call(true);
+      call(true);
+      while (!successes.containsKey(until)) {
+        call(false);
+      }
+      assertThat(successes).containsEntry(until, 1);
+    }
+    assertThat(successes).hasSize(3000);
+    assertThat(warnings).noneMatch(text -> text.contains("longer period"));
+    assertThat(outcomes).containsOnlyKeys("Ran", "Skipped", "Busy", "error");
+    assertThat(outcomes.values()).allMatch(count -> count > 50);
+  }
+
+  @Test
+  void recordThatIsSentAgainAsksForWhatIsLeftOfThePeriod() throws InterruptedException {
+    server.on("ARKCW", table::receive);
+    server.answer("F", "E F job no-active");
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    once.finish();
+    world.run(15_000);
+    List<String> copies = server.received("F");
+    double seconds = Double.parseDouble(copies.get(copies.size() - 1).split(" ")[3]);
+    assertThat(seconds).isBetween(44.0, 46.0);
+  }
+
+  @Test
+  void alignedPeriodIsComputedAnewWithTheKey() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    world.run(54_000);
+    // The key becomes free 4 s before the end of the minute.
+    world.start(new Terms("job", Wire.NO_LIMIT, 2000, 1, false, false));
+    world.run(10);
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    await(once.finish());
+    assertThat(server.received("F").get(0)).contains("until=1970-01-01T00:02:00.000Z");
+  }
+
+  /** Loses requests and answers, and delivers copies much later. */
+  private void receive(Conn connection, String line) {
+    int fate = random.nextInt(30);
+    if (fate != 0) {
+      table.receive(connection, line);
+    }
+    if (fate < 2) {
+      connection.fail("connection reset", world.now);
+      if (!line.startsWith("A")) {
+        world.later(random.nextInt(70_000), () -> table.receive(connection, line));
+      }
+    }
+  }
+
+  private void perhapsRestart() {
+    if (!server.down && random.nextInt(8) == 0) {
+      int millis = random.nextInt(3000);
+      server.crash();
+      table.extend(5L * millis);
+      world.later(millis, () -> server.down = false);
+    }
+  }
+
+  private void call(boolean troubled) throws InterruptedException {
+    Instant until = MINUTE.until(now());
+    Once once = once();
+    if (troubled) {
+      perhapsRestart();
+    }
+    try {
+      OnceResult result = once.claim();
+      if (result instanceof OnceResult.Skipped skipped) {
+        assertThat(successes).containsKey(until);
+        assertThat(skipped.until()).isEqualTo(until);
+      } else if (result == null) {
+        work(once, until, troubled);
+      }
+      outcomes.merge(result == null ? "Ran" : result.getClass().getSimpleName(), 1, Integer::sum);
+    } catch (StileException e) {
+      outcomes.merge("error", 1, Integer::sum);
+      world.run(200);
+    }
+  }
+
+  private void work(Once once, Instant until, boolean troubled) throws InterruptedException {
+    if (troubled && random.nextInt(6) == 0) {
+      call(false); // Another machine asks meanwhile.
+      world.run(2000); // By now a renewal is under way.
+    }
+    if (troubled) {
+      perhapsRestart();
+    }
+    if (troubled && random.nextInt(4) == 0) {
+      await(world.release(once.grant()));
+    } else {
+      successes.merge(until, 1, Integer::sum);
+      await(once.finish());
+    }
+  }
+
+  private Once once(Duration period, long waitMillis) {
+    var terms = new Terms("job", waitMillis, 20_000, 1, true, false);
+    var fixed = new Period.Fixed(period);
+    return new Once(world.machine, command -> command.accept(world.now), this, terms, fixed);
+  }
+
+  @Test
+  void callerThatWaitsDoesNotShortenADuration() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    var starts = new ArrayList<Instant>();
+    while (starts.size() < 11) {
+      Once once = once(Duration.ofSeconds(40), 20_000);
+      if (once.claim() == null) {
+        starts.add(now());
+        await(once.finish());
+      }
+      world.run(1000);
+    }
+    assertThat(Duration.between(starts.get(0), starts.get(10)))
+        .isBetween(Duration.ofMillis(399_900), Duration.ofMillis(400_100));
+    assertThat(warnings).isEmpty();
+  }
+
+  @Test
+  void durationStartsShortlyBeforeALateGrant() {
+    Instant call = Instant.EPOCH;
+    Instant grant = call.plusSeconds(4);
+    assertThat(new Period.Fixed(Duration.ofSeconds(10)).untilAtGrant(call, call, grant))
+        .isEqualTo(call.plusMillis(13_900));
+    assertThat(new Period.Fixed(Duration.ofHours(1)).untilAtGrant(call, call, grant))
+        .isEqualTo(call.plusSeconds(3603));
+  }
+
+  @Test
+  void recordOfAFarOffClockIsReported() throws InterruptedException {
+    String record = "once until=1970-01-01T00:01:00.000Z at=1970-01-01T00:00:00.000Z by=mars";
+    for (int lease : List.of(31, 89, 29, 91)) {
+      server.answer("W", "W job 7 " + lease + " 1 " + Wire.valueField(record));
+      assertThat(once().claim()).isInstanceOf(OnceResult.Skipped.class);
+    }
+    assertThat(warnings).hasSize(2).allMatch(text -> text.contains("of mars is off by 3"));
+    assertThat(warnings.get(0)).doesNotContain("servers were away");
+    assertThat(warnings.get(1)).contains("servers were away");
+  }
+
+  /** Berlin's days have 23 hours on 29 March 2026, and 25 hours on 25 October. */
+  @ParameterizedTest
+  @CsvSource({
+    "minute, 2026-01-01T10:00:20.000Z, 2026-01-01T10:01:00.000Z, false",
+    "minute, 2026-01-01T10:00:50.000Z, 2026-01-01T10:02:00.000Z, false",
+    "minute, 2026-01-01T10:00:49.999Z, 2026-01-01T10:02:00.000Z, true",
+    "minute, 2026-01-01T10:00:20.000Z, 2026-01-02T00:00:00.000Z, true",
+    "day,    2026-03-28T23:00:00.000Z, 2026-03-29T22:00:00.000Z, false",
+    "day,    2026-10-24T21:59:55.000Z, 2026-10-25T23:00:00.000Z, false",
+    "day,    2026-01-01T10:00:00.000Z, 2026-01-02T00:00:00.000Z, true",
+    "day,    2026-01-01T10:00:00.000Z, 2026-01-01T11:00:00.000Z, false",
+    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.000Z, false",
+    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.001Z, true"
+  })
+  void recordOfALongerPeriodIsReported(String name, String at, String until, boolean isLonger)
+      throws InterruptedException {
+    var day = new Period.Calendar(ZoneId.of("Europe/Berlin"), 1, date -> date.plusDays(1));
+    var duration = new Period.Fixed(Duration.ofSeconds(60));
+    Period period = Map.of("minute", MINUTE, "day", day, "60s", duration).get(name);
+    String record = "once until=%s at=%s by=ann".formatted(until, at);
+    server.answer("W", "W job 7 60 1 " + Wire.valueField(record));
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, period);
+    assertThat(once.claim()).isInstanceOf(OnceResult.Skipped.class);
+    assertThat(warnings)
+        .filteredOn(text -> text.contains("longer period"))
+        .hasSize(isLonger ? 1 : 0)
+        .allMatch(text -> text.contains("until " + until + ". "));
+  }
+
+  @Test
+  void recordIsSentUntilTheLeaseEnds() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    Once once = once();
+    once.claim();
+    server.answer("F", "E F job no-active");
+    var recorded = once.finish();
+    world.run(18_000);
+    server.on("F", table::receive);
+    world.run(1000);
+    assertThat(recorded).isCompleted();
+  }
+
+  @Test
+  void oldServersKeepTheKeyInstead() throws InterruptedException {
+    server.answer("W", "E W job unknown-op");
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    await(once.finish());
+    assertThat(server.received("KRF")).singleElement().asString().startsWith("K job 101 59.");
+
+    server.answer("A", "T job");
+    assertThat(once().claim()).isEqualTo(new OnceResult.Busy());
+    server.ignore("A");
+    assertThatThrownBy(once()::claim).isInstanceOf(NotGrantedException.class);
+  }
+
+  @Test
+  void withoutReadersEachProbeHasItsOwnKey() throws InterruptedException {
+    server.answer("H", "H 1 10.0.0.1:5625 keep,ping,hello,resume");
+    server.resetConnections();
+    world.run(5000);
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    var hour = new Period.Fixed(Duration.ofHours(1));
+    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, hour);
+    assertThat(once.claim()).isNull();
+    once.checkMaximum();
+    assertThat(server.received("A"))
+        .map(line -> line.split(" ")[1])
+        .containsExactly("job", "job#101");
+  }
+
+  @Test
+  void nothingFollowsARecordThatIsNeverConfirmed() throws InterruptedException {
+    server.answer("W", "E W job not-held");
+    server.ignore("F");
+    Once once = once();
+    once.claim();
+    var recorded = once.finish();
+    world.run(30_000);
+    world.release(once.grant());
+    world.run(30_000);
+    assertThat(recorded).isCompletedExceptionally();
+    assertThat(server.received("KRF"))
+        .singleElement()
+        .asString()
+        .matches("F job 101 59.\\d+ =once~`until=1970-01-01T00:01:00.000Z~`at=\\S{24}~`by=test");
+  }
+}
