@@ -40,7 +40,7 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crate::driver::loan::Turns;
-use crate::scoped::unless;
+use crate::driver::unless;
 use crate::{
     Acquire, AcquireAll, Builder, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
 };

@@ -12,6 +12,7 @@ mod environment;
 mod error;
 mod event;
 mod holder;
+mod hook;
 mod key;
 mod lock;
 mod logging;

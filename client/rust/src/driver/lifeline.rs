@@ -18,8 +18,8 @@ use tokio::sync::{Notify, SetOnce, watch};
 use tokio::task::AbortHandle;
 
 use self::connection::Lifeline;
+use super::log::Reports;
 use super::transport::Tcp;
-use crate::logging::Reports;
 use crate::machine::Settings;
 use crate::machine::address::Address;
 use crate::machine::wire::Nonce;

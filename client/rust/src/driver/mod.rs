@@ -5,26 +5,30 @@ pub mod inbox;
 pub mod lifeline;
 #[cfg(feature = "blocking")]
 pub mod loan;
+pub mod log;
 pub mod queue;
 pub mod secret;
 pub mod shared;
+mod socket;
 pub mod transport;
+mod unless;
 
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::task::coop::unconstrained;
+use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep};
 
 use self::queue::run_foreign;
 use self::shared::{Shared, State};
-use self::transport::{Dial, Dialling, Preparing, Stream};
+use self::socket::Link;
+use self::transport::{Dial, Dialling, Preparing};
+pub(crate) use self::unless::unless;
 use crate::Event;
 use crate::machine::{ConnId, Effect, Machine, Stage, Unwritten};
 
@@ -41,77 +45,6 @@ pub(crate) fn wake(caller: Waker) {
 
 fn are_several(callers: &[Waker]) -> bool {
     callers.iter().any(|caller| !caller.will_wake(&callers[0]))
-}
-
-pub(crate) struct Link {
-    id: ConnId,
-    stream: Box<dyn Stream>,
-    unsent: Vec<u8>,
-    /// TLS may hold bytes that the kernel has not taken yet.
-    is_flushed: bool,
-    driver: Waker,
-}
-
-impl Link {
-    /// Passes all input to the machine. Is ready only when the connection has ended.
-    fn poll_read(
-        &mut self,
-        cx: &mut Context<'_>,
-        buffer: &mut [u8],
-        shared: &Shared,
-        has_follow_up: &mut bool,
-    ) -> Poll<io::Error> {
-        loop {
-            let mut buffer = ReadBuf::new(buffer);
-            if let Err(error) = ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer)) {
-                return Poll::Ready(error);
-            }
-            if buffer.filled().is_empty() {
-                return Poll::Ready(io::Error::other("closed by the server"));
-            }
-            let machine = &mut shared.lock_now().machine;
-            let earlier_output = machine.output_len();
-            machine.received(self.id, buffer.filled());
-            *has_follow_up |= machine.output_len() != earlier_output;
-        }
-    }
-
-    /// Moves the machine's output to the links, and the fast releases in it to `unwritten`.
-    pub fn fill(links: &mut [Self], unwritten: &mut Vec<Unwritten>, machine: &mut Machine) {
-        unwritten.append(&mut machine.unwritten);
-        for (id, output) in machine.outputs() {
-            if let Some(link) = links.iter_mut().find(|link| link.id == id) {
-                link.unsent.append(output);
-                link.is_flushed = false;
-            }
-        }
-    }
-
-    /// Writes as much as the socket takes without waiting, and returns whether that was all. The
-    /// driver writes the rest, or reports the error.
-    pub fn write_now(&mut self) -> bool {
-        if !self.is_flushed {
-            let driver = self.driver.clone();
-            // Tokio would refuse the write of a task that has used up its budget.
-            let write = pin!(unconstrained(poll_fn(|cx| self.poll_write(cx))));
-            if !matches!(write.poll(&mut Context::from_waker(&driver)), Poll::Ready(Ok(()))) {
-                driver.wake();
-            }
-        }
-        self.is_flushed
-    }
-
-    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.unsent.is_empty() {
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.unsent))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                written => _ = self.unsent.drain(..written),
-            }
-        }
-        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        self.is_flushed = true;
-        Poll::Ready(Ok(()))
-    }
 }
 
 pub(crate) struct Driver {

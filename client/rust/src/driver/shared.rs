@@ -8,11 +8,11 @@ use std::time::{Instant, SystemTime};
 use log::Level;
 use tokio::sync::SetOnce;
 
-use super::Link;
 use super::inbox::{Inbox, Input, OwnWrite};
 use super::lifeline::Lifelines;
+use super::log::Reports;
+use super::socket::Link;
 use crate::error::Result;
-use crate::logging::{self, Reports};
 use crate::machine::{Machine, Ticket, Time};
 
 pub(crate) struct Shared {
@@ -122,7 +122,7 @@ impl Shared {
         if self.inbox().driver_is_task {
             return self.reports.queue_line(Level::Warn, text);
         }
-        logging::write(Level::Warn, &text);
+        super::log::write(Level::Warn, &text);
     }
 
     /// Gives the machine an input, and wakes the driver if that gives it work.

@@ -176,7 +176,7 @@ async fn on_other_thread<T: Send + 'static>(
     // Dropping this future drops the sender, which ends the work.
     let (_sender, dropped) = oneshot::channel::<()>();
     let runtime = Handle::current();
-    let run = move || runtime.block_on(crate::scoped::unless(dropped, work));
+    let run = move || runtime.block_on(super::unless(dropped, work));
     tokio::task::spawn_blocking(run).await?.map_err(|_| io::ErrorKind::Interrupted)?
 }
 

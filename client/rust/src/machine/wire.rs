@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::address::Address;
 use super::holding::Holding;
-use crate::Holder;
 
 const MAX_LINE: usize = 1024;
 pub(crate) const MAX_KEY: usize = 255;
@@ -252,6 +251,16 @@ pub(crate) struct Answer<'a> {
     pub op: u8,
     pub key: &'a [u8],
     pub reply: Reply<'a>,
+}
+
+/// The fields of an answer `W`, from which the API makes its own `Holder`.
+#[derive(Clone, Debug)]
+pub(crate) struct Holder {
+    pub token: u64,
+    pub value: Vec<u8>,
+    pub lease: Duration,
+    pub holders: u32,
+    pub holding: Option<Holding>,
 }
 
 pub(crate) enum Reply<'a> {

@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
 use super::{HOUR, ms, takes, threads};
+use crate::driver::log::Reports;
 use crate::driver::queue::Queue;
 use crate::driver::shared::Shared;
-use crate::logging::Reports;
 use crate::release::end_block;
 use crate::{Client, EventKind, Result};
 

@@ -42,7 +42,7 @@ impl Node {
             fast_release: false,
             random: [0; 16],
         };
-        let reports = crate::logging::Reports::new(None);
+        let reports = crate::driver::log::Reports::new(None);
         let lifelines =
             Lifelines::start(&settings, Duration::ZERO, Tcp::default(), &reports).unwrap();
         Self { listener, address, lifelines }

@@ -18,9 +18,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Lifelines, ResetOnDrop, Untie};
 use crate::driver::transport::{Dial, Stream};
+use crate::driver::unless;
 use crate::machine::address::Address;
 use crate::machine::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
-use crate::scoped::unless;
 
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(3);

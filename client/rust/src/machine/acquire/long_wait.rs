@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Acquire, Options, Purpose};
-use crate::Holder;
 use crate::machine::endpoint::Endpoint;
+use crate::machine::wire::Holder;
 use crate::machine::{Id, Machine, NEVER, Time};
 
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(10);
