@@ -6,6 +6,7 @@ import static io.github.stilelock.internal.machine.Timers.SECOND;
 import io.github.stilelock.internal.machine.Acquire;
 import io.github.stilelock.internal.machine.Claim;
 import io.github.stilelock.internal.machine.Delivery;
+import io.github.stilelock.internal.machine.Effects;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Keep;
 import io.github.stilelock.internal.machine.Machine;
@@ -296,7 +297,7 @@ public final class Driver {
   }
 
   private void endClosing() {
-    machine.completions.add(() -> closingEnded.complete(null));
+    machine.effects.completions.add(() -> closingEnded.complete(null));
   }
 
   /**
@@ -383,8 +384,8 @@ public final class Driver {
       selector.wakeup();
     }
     sockets.apply(machine);
-    while (!machine.logs.isEmpty()) {
-      Machine.LogEntry entry = machine.logs.remove();
+    while (!machine.effects.logs.isEmpty()) {
+      Effects.LogEntry entry = machine.effects.logs.remove();
       if (entry.text() == null) {
         log.add(entry.level(), entry.message(), null);
       } else {
@@ -403,8 +404,8 @@ public final class Driver {
   private void unlockAndComplete() {
     List<Runnable> completions;
     try {
-      completions = List.copyOf(machine.completions);
-      machine.completions.clear();
+      completions = List.copyOf(machine.effects.completions);
+      machine.effects.completions.clear();
     } finally {
       lock.unlock();
     }

@@ -32,14 +32,14 @@ final class Sockets {
 
   /** Carries out the machine's writes, resets and dials. */
   void apply(Machine machine) {
-    while (!machine.writes.isEmpty()) {
-      write(machine.writes.remove());
+    while (!machine.effects.writes.isEmpty()) {
+      write(machine.effects.writes.remove());
     }
-    while (!machine.resets.isEmpty()) {
-      reset(machine.resets.remove());
+    while (!machine.effects.resets.isEmpty()) {
+      reset(machine.effects.resets.remove());
     }
-    while (!machine.dials.isEmpty()) {
-      Conn connection = machine.dials.remove();
+    while (!machine.effects.dials.isEmpty()) {
+      Conn connection = machine.effects.dials.remove();
       Target target = connection.target;
       dials.put(connection, driver.workers().submit(() -> dial(connection, target)));
     }

@@ -48,7 +48,7 @@ public abstract class Call<T extends @Nullable Object> implements Pending.Owner 
       stopTimers();
       stopWaiting();
       machine.calls.remove(this);
-      machine.completions.add(completion);
+      machine.effects.completions.add(completion);
     }
   }
 

@@ -187,7 +187,7 @@ public final class Conn {
     unanswered.add(request);
     queues.computeIfAbsent(line.charAt(0) + key, unused -> new ArrayDeque<>(1)).add(request);
     if (output.isEmpty()) {
-      machine.writes.add(this);
+      machine.effects.writes.add(this);
     }
     output.append(line);
     watchdog.setNoLaterThan(now + PING_WHEN_BUSY);
@@ -300,9 +300,9 @@ public final class Conn {
     }
     state = State.CLOSED;
     watchdog.stop();
-    machine.writes.remove(this);
-    machine.dials.remove(this);
-    machine.resets.add(this);
+    machine.effects.writes.remove(this);
+    machine.effects.dials.remove(this);
+    machine.effects.resets.add(this);
     endpoint.disconnected(reason, readAt >= 0, now);
     List<Pending> dropped = List.copyOf(unanswered);
     unanswered.clear();

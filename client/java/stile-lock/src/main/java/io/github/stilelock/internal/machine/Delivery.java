@@ -98,7 +98,7 @@ public final class Delivery extends FollowUp {
     if (block != null && !isDone() && machine.mishaps == mishapsAtGrant) {
       unawaited = true;
       machine.unawaited++;
-      machine.completions.add(() -> block.complete(null));
+      machine.effects.completions.add(() -> block.complete(null));
     }
   }
 

@@ -118,7 +118,7 @@ public final class Endpoint {
     failedIps = "";
     connection = new Conn(machine, this);
     dialling = true;
-    machine.dials.add(connection);
+    machine.effects.dials.add(connection);
   }
 
   /** Goes on with the dial at the first IP address of a target. */
@@ -131,7 +131,7 @@ public final class Endpoint {
     dialTimeout.set(now + (patient ? Math.max(timeout, RECONNECT_EVERY) : timeout));
     connection = next;
     next.target = target;
-    machine.dials.add(next);
+    machine.effects.dials.add(next);
   }
 
   private void dialTimedOut(long now) {
@@ -167,7 +167,7 @@ public final class Endpoint {
     failure = dialling && !failedIps.isEmpty() ? failedIps + target + ": " + reason : reason;
     if (further) {
       if (dialling || retirement.at() != Timers.NEVER) { // Otherwise it was closed as idle.
-        node.furtherFailed(failure, now);
+        node.further.failed(failure, now);
       }
       dialTimeout.stop();
       retirement.stop();

@@ -103,7 +103,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
   final boolean declined(Pending request, Answer answer, long now) {
     boolean moved = answer.op() == 'M';
     failures.put(request.connection.endpoint.address, new Failure(++turns, moved));
-    redirect = moved ? machine.pool.follow(request.connection, answer, now) : null;
+    redirect = moved ? machine.pool.redirect.follow(request.connection, answer, now) : null;
     Failure earlier = redirect == null ? null : failures.get(redirect.address);
     if (earlier != null && earlier.redirected()) {
       redirect = null; // Two nodes that name each other must not keep the call from a third.

@@ -364,7 +364,7 @@ public final class Grant {
       String message = this + " was lost: " + reason;
       lossAnnounced = true;
       endReason = "was lost: " + reason;
-      machine.completions.add(() -> lost.complete(message));
+      machine.effects.completions.add(() -> lost.complete(message));
       if (onClaimLoss != null) {
         onClaimLoss.run();
       }
@@ -598,9 +598,9 @@ public final class Grant {
   public void detach(CompletableFuture<@Nullable Void> result, long now) {
     if (isHeld(now)) {
       handOn(now);
-      machine.completions.add(() -> result.complete(null));
+      machine.effects.completions.add(() -> result.complete(null));
     } else {
-      machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
+      machine.effects.completions.add(() -> result.completeExceptionally(notHeld(false)));
     }
   }
 

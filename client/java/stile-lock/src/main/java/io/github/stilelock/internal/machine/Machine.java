@@ -1,7 +1,6 @@
 package io.github.stilelock.internal.machine;
 
 import java.lang.System.Logger.Level;
-import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -9,7 +8,6 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Queue;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -19,22 +17,14 @@ import org.jspecify.annotations.Nullable;
 /**
  * The client side of the protocol (SPEC.md 13), without I/O, threads or a clock.
  *
- * <p>Calls, bytes and the time come in. Effects gather in five queues, which the driver empties
- * after each step. The driver also runs the {@link #timers}. Only one thread may use the machine
- * and its parts at a time.
+ * <p>Calls, bytes and the time come in. {@link Effects} come out. The driver also runs the {@link
+ * #timers}. Only one thread may use the machine and its parts at a time.
  */
 public final class Machine {
   private static final int REMEMBERED_TOKENS = 1024;
   private static final long START_WITHIN = 3 * Timers.SECOND;
 
-  /** Only a warning about a single lock or call has a text, which is the same for all of them. */
-  public record LogEntry(Level level, String message, @Nullable String text) {}
-
-  public final Queue<Conn> dials = new ArrayDeque<>();
-  public final Queue<Conn> writes = new ArrayDeque<>();
-  public final Queue<Conn> resets = new ArrayDeque<>();
-  public final Queue<Runnable> completions = new ArrayDeque<>();
-  public final Queue<LogEntry> logs = new ArrayDeque<>();
+  public final Effects effects = new Effects();
 
   /** Completes when a server is connected, every address was dialled once, or time is up. */
   public final CompletableFuture<@Nullable Void> started = new CompletableFuture<>();
@@ -91,15 +81,17 @@ public final class Machine {
     this.noncePrefix = noncePrefix;
     this.random = random;
     this.pool = new Pool(this, now);
-    timers.create(at -> completions.add(() -> started.complete(null))).set(now + START_WITHIN);
+    timers
+        .create(at -> effects.completions.add(() -> started.complete(null)))
+        .set(now + START_WITHIN);
   }
 
   public void log(Level level, String message) {
-    logs.add(new LogEntry(level, message, null));
+    effects.logs.add(new Effects.LogEntry(level, message, null));
   }
 
   void warn(String text, String message) {
-    logs.add(new LogEntry(Level.WARNING, message, text));
+    effects.logs.add(new Effects.LogEntry(Level.WARNING, message, text));
   }
 
   String newNonce() {
@@ -134,7 +126,7 @@ public final class Machine {
   /** Resumes the calls that wait for a connection. */
   void connectionsChanged(long now) {
     if (!started.isDone() && pool.hasStarted()) {
-      completions.add(() -> started.complete(null));
+      effects.completions.add(() -> started.complete(null));
     }
     for (Call<?> call : List.copyOf(awaitingConnection)) {
       if (awaitingConnection.remove(call)) {
@@ -147,7 +139,8 @@ public final class Machine {
   void reconnected(Conn connection, long lostAt, boolean afterFailedDials, long now) {
     ObjLongConsumer<String> listener = onReconnect;
     if (listener != null && lostAt >= 0 && !closed) {
-      completions.add(() -> listener.accept(connection.endpoint.address.toString(), now - lostAt));
+      effects.completions.add(
+          () -> listener.accept(connection.endpoint.address.toString(), now - lostAt));
     }
     if (afterFailedDials) {
       List.copyOf(owed).forEach(release -> release.proceed(now));
@@ -201,6 +194,6 @@ public final class Machine {
     for (Call<?> call : List.copyOf(calls)) {
       call.clientClosed(now);
     }
-    completions.add(() -> started.complete(null));
+    effects.completions.add(() -> started.complete(null));
   }
 }

@@ -3,7 +3,6 @@ package io.github.stilelock.internal.machine;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
-import org.jspecify.annotations.Nullable;
 
 /** The endpoints of one address: those in the rotation, and further ones (SPEC.md 13.16). */
 public final class Node {
@@ -13,11 +12,9 @@ public final class Node {
   public final boolean listed;
 
   final List<Endpoint> endpoints = new ArrayList<>();
+  final Further further = new Further(this);
   private final Machine machine;
   private String lastWarning = "";
-  private String failure = "";
-  private int failures;
-  private long backoffUntil;
 
   Node(Machine machine, Address address, boolean listed) {
     this.machine = machine;
@@ -31,23 +28,6 @@ public final class Node {
     return endpoint;
   }
 
-  /** Returns a further connection that is being opened, or null just after one has failed. */
-  @Nullable Conn dialFurther(long now) {
-    if (now < backoffUntil) {
-      return null;
-    }
-    for (Endpoint endpoint : endpoints) {
-      Conn dial = endpoint.further ? endpoint.dialling() : null;
-      // After a failure, one dial at a time shows whether the server takes connections again.
-      if (dial != null && (failures > 0 || dial.backlog.size() < Conn.MAX_WAITING)) {
-        return dial;
-      }
-    }
-    Endpoint endpoint = add(true);
-    endpoint.demand(now);
-    return endpoint.dialling();
-  }
-
   /**
    * Returns when the rotation last lost a connection to this address, or -1. A single address has
    * two connections, and either may be the first to come back: SPEC.md 13.18.
@@ -57,19 +37,8 @@ public final class Node {
   }
 
   void connected() {
-    failures = 0;
-    backoffUntil = 0;
+    further.connected();
     lastWarning = "";
-  }
-
-  void furtherFailed(String reason, long now) {
-    failure = "a further connection failed: " + reason;
-    backoffUntil = now + Backoff.after(failures++);
-    warn(failure);
-  }
-
-  String failure() {
-    return failure;
   }
 
   /** Logs a warning unless it repeats the last one for this address, or the client is closed. */

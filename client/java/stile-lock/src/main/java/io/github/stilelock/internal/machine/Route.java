@@ -163,7 +163,7 @@ final class Route {
       }
     }
     boolean wanted = bestFit == Fit.FULL || call.isBehindOwnKey() || call.needsPromptAnswer();
-    Conn dial = wanted && unsuited < MAX_UNSUITED ? node.dialFurther(now) : null;
+    Conn dial = wanted && unsuited < MAX_UNSUITED ? node.further.dial(now) : null;
     if (dial != null) {
       call.waitIn(dial.backlog);
     } else if (bestFit != Fit.FULL) {
@@ -175,7 +175,7 @@ final class Route {
   }
 
   private void noRoom(Node node, long now) {
-    seen.put(node.address, ("all connections are full; " + node.failure()).strip());
+    seen.put(node.address, ("all connections are full; " + node.further.failure()).strip());
     if (keepTrying(true, false, now)) {
       call.waitIn(machine.awaitingConnection);
     } else {
@@ -299,7 +299,7 @@ final class Route {
 
   void redirected(Pending request, Answer answer, long now) {
     failed(request, "redirects to " + Wire.show(answer.value()), now);
-    redirect = machine.pool.follow(request.connection, answer, now);
+    redirect = machine.pool.redirect.follow(request.connection, answer, now);
   }
 
   void declined(Pending request, Answer answer, long now) {

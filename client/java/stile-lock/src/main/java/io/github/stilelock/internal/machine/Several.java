@@ -123,7 +123,7 @@ public final class Several {
     if (granted < tries.size()) {
       tries.get(granted).leaveBatch(now);
     }
-    machine.completions.add(() -> result.complete(standing));
+    machine.effects.completions.add(() -> result.complete(standing));
   }
 
   /** The caller has not taken the result, and wants none of the keys. */

@@ -61,7 +61,8 @@ class CountTest {
     world.run(900);
     assertThat(acquire.result).isCompleted();
     assertThat(acquire.result.join().takeWarning()).isNull();
-    assertThat(world.machine.logs).noneMatch(entry -> entry.message().contains("shortened"));
+    assertThat(world.machine.effects.logs)
+        .noneMatch(entry -> entry.message().contains("shortened"));
   }
 
   @Test

@@ -71,7 +71,7 @@ class FastReleaseTest {
     world.socketsFull = true;
     world.run(1);
     grant.connection().flushed();
-    world.machine.completions.clear(); // The thread that took them has not run them yet.
+    world.machine.effects.completions.clear(); // The thread that took them has not run them yet.
     world.run(10);
     assertThat(release.result).isCompletedExceptionally();
     assertThat(blockEnd).isCompleted();

@@ -139,7 +139,7 @@ class MachineTest {
     world.run(30_000);
     assertThat(first.received("KR")).isEmpty();
     assertThat(grant.lost()).isDone();
-    assertThat(world.machine.logs)
+    assertThat(world.machine.effects.logs)
         .anyMatch(entry -> entry.message().contains("without being closed"));
   }
 

@@ -49,7 +49,7 @@ class SeveralTest {
   @Test
   void freeKeysTakeOneRoundTripAndOneTurnOfTheRotation() {
     Several batch = start(Wire.NO_LIMIT, "a", "b", "c", "d");
-    assertThat(world.machine.writes).hasSize(1);
+    assertThat(world.machine.effects.writes).hasSize(1);
     world.run(2);
     assertThat(batch.result().getNow(null)).hasSize(4).allMatch(Acquire::isGranted);
     assertThat(first.received("A"))

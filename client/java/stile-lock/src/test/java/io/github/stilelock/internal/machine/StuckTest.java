@@ -32,9 +32,9 @@ class StuckTest {
   }
 
   private List<String> warnings() {
-    return world.machine.logs.stream()
+    return world.machine.effects.logs.stream()
         .filter(entry -> entry.level() == Level.WARNING)
-        .map(Machine.LogEntry::message)
+        .map(Effects.LogEntry::message)
         .toList();
   }
 

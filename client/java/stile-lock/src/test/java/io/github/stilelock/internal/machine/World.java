@@ -118,10 +118,11 @@ final class World {
   }
 
   private void applyEffects() {
-    drain(machine.completions, Runnable::run);
-    drain(machine.resets, connection -> serverOf(connection).connections.remove(connection));
-    drain(machine.dials, this::dial);
-    drain(machine.writes, this::write);
+    drain(machine.effects.completions, Runnable::run);
+    drain(
+        machine.effects.resets, connection -> serverOf(connection).connections.remove(connection));
+    drain(machine.effects.dials, this::dial);
+    drain(machine.effects.writes, this::write);
   }
 
   private void dial(Conn connection) {
