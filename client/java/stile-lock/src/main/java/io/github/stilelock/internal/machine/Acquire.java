@@ -28,16 +28,16 @@ public final class Acquire extends Seeker<Grant> {
 
   private long began;
   private Terms terms;
-  private Nonce nonce = new Nonce();
+  Nonce nonce = new Nonce();
   private long number;
   private long deadline = NEVER;
-  private @Nullable Pending pending;
+  @Nullable Pending pending;
 
   /** The grant that is being confirmed, or that the caller has received. */
-  private @Nullable Grant grant;
+  @Nullable Grant grant;
 
   private boolean hasSent;
-  private boolean answerLost;
+  boolean answerLost;
   private @Nullable Delivery cancel;
   private int restarts;
 
@@ -458,7 +458,8 @@ public final class Acquire extends Seeker<Grant> {
     long whole =
         Math.max(answer.leaseMillis(), nonce.known ? terms.leaseMillis() : 0) * MILLISECOND;
     if (connection.supports("keep") && (remaining == 0 || remaining < whole / 2)) {
-      pending = grant.sendKeep(connection, terms.leaseMillis(), new Confirmation(grant), now);
+      pending =
+          grant.sendKeep(connection, terms.leaseMillis(), new AcquireConfirm(this, grant), now);
     } else if (remaining > 0) {
       handOut(grant, now);
     } else {
@@ -467,7 +468,7 @@ public final class Acquire extends Seeker<Grant> {
     }
   }
 
-  private void restartAfterLateGrant(Conn connection, long now) {
+  void restartAfterLateGrant(Conn connection, long now) {
     grant = null;
     String message = this + ": each lease had ended when its grant arrived: use a longer lease";
     if (terms.leaseMillis() > 0) {
@@ -476,7 +477,7 @@ public final class Acquire extends Seeker<Grant> {
     restart(connection, new NotGrantedException(message, false, true), now);
   }
 
-  private void handOut(Grant confirmed, long now) {
+  void handOut(Grant confirmed, long now) {
     if (nonce.keepLost) {
       // The length of the default lease is known only from an answer.
       long asked = terms.leaseMillis() > 0 ? terms.leaseMillis() : confirmed.leaseMillis();
@@ -486,66 +487,6 @@ public final class Acquire extends Seeker<Grant> {
     succeed(confirmed);
     handedOut = true;
     tellBatch(now);
-  }
-
-  /** Renews a grant that arrived late, before the caller gets it. */
-  private final class Confirmation implements Pending.Owner {
-    private final Grant late;
-
-    Confirmation(Grant late) {
-      this.late = late;
-    }
-
-    @Override
-    public void answered(Pending request, Answer answer, long now) {
-      if (request != pending) {
-        return;
-      }
-      pending = null;
-      if (answer.op() == 'K') {
-        late.setLease(request.sentAt, answer.leaseMillis());
-      }
-      if ((answer.op() == 'K' || answer.isError("unknown-op")) && late.remaining(now) > 0) {
-        handOut(late, now);
-      } else if (answer.op() == 'M') {
-        route.start(now);
-        route.redirected(request, answer, now);
-        askAgain(now);
-      } else if (answer.isError("not-held")) {
-        late.forget();
-        restartAfterLateGrant(request.connection, now);
-      } else {
-        late.releaseInBackground(now);
-        restartAfterLateGrant(request.connection, now);
-      }
-    }
-
-    @Override
-    public void dropped(Pending request, String reason, long now) {
-      if (request == pending) {
-        answerLost = true;
-        nonce.keepLost = !nonce.value.isEmpty();
-        route.start(now);
-        route.unanswered(request, reason, now);
-        askAgain(now);
-      }
-    }
-
-    private void askAgain(long now) {
-      grant = null;
-      if (nonce.value.isEmpty()) {
-        late.releaseInBackground(now);
-      } else {
-        // The same nonce will bring the same token.
-        machine.grants.remove(late.token);
-        late.queueWarning();
-        nonce.known = true;
-        nonce.unsettled = true;
-        nonce.mayHaveGrant = true;
-        nonce.movedFrom = null;
-      }
-      proceed(now);
-    }
   }
 
   private void onLimit(long now) {
