@@ -6,7 +6,7 @@ import { guarded } from "./driver/hook.js";
 import { whyNoLifelines } from "./driver/lifeline.js";
 import { defaultLog, logSafely } from "./driver/log.js";
 import { checkSecret, isFileUrl } from "./driver/secret.js";
-import { type Environment, readEnvironment } from "./environment.js";
+import { type Environment, misspeltWarnings, readEnvironment } from "./environment.js";
 import {
 	ClosedError,
 	ForbiddenError,
@@ -28,7 +28,6 @@ import type { Notify } from "./machine/call.js";
 import { Delivery } from "./machine/delivery.js";
 import { CONNECT_TIMEOUT } from "./machine/endpoint.js";
 import { Grant } from "./machine/grant.js";
-import { factsOf, parseHolding } from "./machine/holding.js";
 import { LEASE_DECIDES } from "./machine/lifeline.js";
 import { Query } from "./machine/query.js";
 import { Resume } from "./machine/resume.js";
@@ -37,7 +36,6 @@ import { retryAfterReleases } from "./machine/second-try.js";
 import type { Terms } from "./machine/settings.js";
 import { Tries } from "./machine/several.js";
 import * as wire from "./machine/wire.js";
-import { misspeltWarnings } from "./misspelt.js";
 import { Job, type OnceResult } from "./once.js";
 import {
 	ACQUIRE_OPTIONS,
@@ -527,8 +525,8 @@ export class Client implements AsyncDisposable {
 				}
 				const { token, value, leaseMs, holders } = result.answer;
 				const bytes = value ? Buffer.from(value, "latin1") : undefined;
-				const holding = parseHolding(result.answer.line);
-				const facts = holding && factsOf(holding);
+				const holding = wire.parseHolding(result.answer.line);
+				const facts = holding && wire.factsOf(holding);
 				return { token: BigInt(token), value: bytes?.toString(), bytes, expiresInMs: leaseMs, holders, ...facts };
 			},
 		);

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Conn, Request } from "../src/machine/conn.js";
-import { type Entry, List } from "../src/machine/list.js";
+import { type Entry, List, SmallSet } from "../src/machine/list.js";
 import { Turns } from "../src/machine/pool.js";
 import { FastRelease } from "../src/machine/second-try.js";
-import { SmallSet } from "../src/machine/small-set.js";
 import { dice, World } from "./world.js";
 
 test("a List and a SmallSet have the items of a Set, in the same order", () => {

@@ -4,7 +4,6 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type NotGrantedError } from "../src/index.js";
-import { describe, factsOf, parseHolding } from "../src/machine/holding.js";
 import * as wire from "../src/machine/wire.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
 import { vectors } from "./vectors.js";
@@ -22,17 +21,17 @@ function heldBy(name: string, token = "7"): Script {
 test("holders are read as the vectors say", () => {
 	type Vector = { line: string; text?: string; by: string; held_ms: number; waiting: number };
 	for (const { line, text, by, held_ms, waiting } of vectors<Vector>("holdings")) {
-		const holding = parseHolding(wire.encode(line) ?? "");
-		assert.equal(holding && describe(holding), text, line);
-		assert.deepEqual(holding && factsOf(holding), text && { by: by || undefined, heldForMs: held_ms, waiting }, line);
+		const holding = wire.parseHolding(wire.encode(line) ?? "");
+		assert.equal(holding && wire.describe(holding), text, line);
+		assert.deepEqual(holding && wire.factsOf(holding), text && { by: by || undefined, heldForMs: held_ms, waiting }, line);
 	}
 });
 
 test("random fields give a printable text", () => {
 	const [roll, pieces] = [dice(1), [" held=", " by=", " waiting=", ..."1.=\xff\x1b "]];
 	for (let i = 0; i < 5000; i++) {
-		const holding = parseHolding(`T door held=1 ${Array.from({ length: 8 }, () => pieces[roll(pieces.length)]).join("")}`);
-		assert.match(holding ? describe(holding) : "", /^held( by [!-~]+)? for \d+ s(, \d+ waiting)?$/);
+		const holding = wire.parseHolding(`T door held=1 ${Array.from({ length: 8 }, () => pieces[roll(pieces.length)]).join("")}`);
+		assert.match(holding ? wire.describe(holding) : "", /^held( by [!-~]+)? for \d+ s(, \d+ waiting)?$/);
 	}
 });
 

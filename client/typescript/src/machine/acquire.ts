@@ -5,12 +5,11 @@ import { type Notify, refused } from "./call.js";
 import type { Conn, Place, Request } from "./conn.js";
 import { Delivery } from "./delivery.js";
 import { Grant } from "./grant.js";
-import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
+import { SmallSet } from "./list.js";
 import { type Caller, Order } from "./order.js";
 import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./route.js";
 import { AwaitableDelivery } from "./second-try.js";
 import { withLength } from "./shortened.js";
-import { SmallSet } from "./small-set.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -375,7 +374,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			}
 			// A node that is not active also answers T when the wait ends. A try has no wait that could end (SPEC.md 12.3).
 			const mayBeHeld = this.declined && now <= request.sent + HELD_BY_SERVER && !this.awaitsNode;
-			this.timeOut(mayBeHeld, now, parseHolding(answer.line));
+			this.timeOut(mayBeHeld, now, wire.parseHolding(answer.line));
 		} else if (answer.op === "M") {
 			this.moved(request, answer, now);
 		} else if (answer.code === "superseded" && this.dangling) {
@@ -620,11 +619,11 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		return older.some(({ owner }) => owner instanceof Acquire && !owner.triesOnce && !(owner.done && request.conn.resumes));
 	}
 
-	private timeOut(isUnserved: boolean, now: number, holding?: Holding): void {
+	private timeOut(isUnserved: boolean, now: number, holding?: wire.Holding): void {
 		const text = isUnserved ? `no server granted or refused it in time (${this.reasons})` : "not granted in time";
-		const message = `${this.name}: ${text}${holding ? `: ${describe(holding)}` : ""}`;
+		const message = `${this.name}: ${text}${holding ? `: ${wire.describe(holding)}` : ""}`;
 		const error = new NotGrantedError(message, this.mayHaveHappened, isUnserved);
-		this.fail(Object.assign(error, holding && factsOf(holding)), now);
+		this.fail(Object.assign(error, holding && wire.factsOf(holding)), now);
 	}
 
 	/** Fails the acquire, and cancels or releases what a server may still have of it. */

@@ -1,6 +1,5 @@
 /** The warning that tells who is in the way of a long wait (SPEC.md 13.27). */
 import { Acquire, type AcquireHost } from "./acquire.js";
-import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -56,20 +55,20 @@ export class LongWaits {
 	}
 
 	private tell(call: Acquire, answer: wire.Answer): void {
-		const holding = parseHolding(answer.line);
+		const holding = wire.parseHolding(answer.line);
 		if (!holding || call.grant || (call.partOf ?? call).done) {
 			return;
 		}
 		const hint = this.hintAt(holding, answer.token);
-		this.machine.log("warn", `still waiting for "${wire.show(call.key)}": ${describe(holding)}${hint}`);
+		this.machine.log("warn", `still waiting for "${wire.show(call.key)}": ${wire.describe(holding)}${hint}`);
 	}
 
 	/** Only the token proves who holds a key. Containers and restarts repeat a host's name and a process id. */
-	private hintAt(holding: Holding, token: string): string {
+	private hintAt(holding: wire.Holding, token: string): string {
 		if (this.machine.grants.has(token)) {
 			return "; the holder is this process";
 		}
-		const hasOwnName = holding.name !== "" && factsOf(holding).by === this.processName;
+		const hasOwnName = holding.name !== "" && wire.factsOf(holding).by === this.processName;
 		return hasOwnName ? "; the holder has the name of this process" : "";
 	}
 }

@@ -1,6 +1,6 @@
 /** The order of one client's acquires of one key (SPEC.md 13.17). */
 import type { Conn, Owner, Request } from "./conn.js";
-import { SmallSet } from "./small-set.js";
+import { SmallSet } from "./list.js";
 import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 

@@ -7,7 +7,7 @@ import { PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import type { Waiter } from "./further.js";
 import type { HeldHost } from "./grant.js";
 import type { Entry, List } from "./list.js";
-import { SmallSet } from "./small-set.js";
+import { SmallSet } from "./list.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
