@@ -36,6 +36,8 @@ const ANSWER_GRACE: Duration = Duration::from_millis(200);
 /// A server that is not active holds a request for less than this (SPEC.md 12.3).
 const MAX_HELD: Duration = Duration::from_secs(3);
 const MAX_RESTARTS: u32 = 10;
+/// How many calls may wait at a time (SPEC.md 13.16).
+const MAX_CALLS: usize = 100_000;
 
 /// The caller's choices. The first three have the meaning that they have in [`Command::Acquire`].
 #[derive(Clone, Copy, Debug)]
@@ -125,6 +127,19 @@ pub(super) struct Acquire {
     declined: bool,
     answer_lost: bool,
     notes: BTreeMap<Address, String>,
+}
+
+impl Machine {
+    pub fn acquire(&mut self, call: Id, key: Arc<str>, value: Arc<[u8]>, options: Options) {
+        if self.acquires.len() >= MAX_CALLS {
+            let problem = "100,000 calls of this client wait already: make fewer at a time";
+            let error =
+                Error::new(ErrorKind::TooManyCalls, problem).context(options.purpose.name(), &key);
+            return self.finish(call, Err(error));
+        }
+        let acquire = Acquire::new(call, key, value, options, self);
+        self.start(acquire);
+    }
 }
 
 impl Acquire {

@@ -7,11 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::acquire::Acquire;
 use super::delivery::Delivery;
 use super::grant::{Grant, Lease};
 use super::wire::{Command, MAX_DURATION};
-use super::{Effect, Id, Machine, Options, Purpose, Time, sorted_ids};
+use super::{Acquire, Effect, Id, Machine, Time, sorted_ids};
 use crate::error::{Error, Result};
 
 /// The value of a claim whose lock is being released.
@@ -46,20 +45,6 @@ impl Claim {
 }
 
 impl Machine {
-    /// Renews the lock with this token. From now on the machine owns the grant `claim`.
-    pub fn resume(&mut self, call: Id, key: Arc<str>, token: u64, claim: Id, options: Options) {
-        if let Err(reason) = self.check(claim) {
-            self.release_claim(claim);
-            return self.finish(call, Err(reason.context("resume", &key)));
-        }
-        self.update(claim, |claim: &mut Grant, _| claim.claimed = Some(call));
-        let options = Options { purpose: Purpose::Resume { token, claim }, wait: None, ..options };
-        self.acquire(call, key, Arc::default(), options);
-        if !self.acquires.contains_key(&call) {
-            self.release_claim(claim);
-        }
-    }
-
     /// Gives the claim of a resumed lock another lease.
     pub fn keep_claim(&mut self, call: Id, lock: Id, lease: Duration) {
         match self.check_own(lock).map(|()| self.grant(lock).claim()) {

@@ -1,12 +1,16 @@
-//! One connection: its unanswered requests and its health (SPEC.md 3.2 and 13.3).
+//! One connection: its unanswered requests, and their answers (SPEC.md 3.2 and 13.13).
 
 use std::collections::{HashMap, VecDeque};
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use log::Level;
+
 use super::address::Address;
+use super::endpoint::Endpoint;
 use super::wire::{Answer, Command, Lines, Nonce, Profiles, Reply};
-use super::{NEVER, Owner, Time};
+use super::{Event, Machine, NEVER, Owner, Time};
 
 /// A server may close a connection that has more than 1,024 unanswered requests.
 const MAX_PENDING: usize = 1000;
@@ -14,10 +18,6 @@ const MAX_PENDING: usize = 1000;
 pub(super) const MAX_WAITING: usize = 900;
 
 const GREET_AGAIN_AFTER: Duration = Duration::from_secs(3);
-const PING_WHEN_BUSY: Duration = Duration::from_secs(1);
-const PING_WHEN_IDLE: Duration = Duration::from_secs(15);
-const SILENT_AFTER_PING: Duration = Duration::from_millis(200);
-const RESET_AFTER_PING: Duration = Duration::from_secs(2);
 
 /// Names one dial, and the connection that results from it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,11 +93,11 @@ pub(super) struct Conn {
     /// When a request other than a ping was last answered.
     used_at: Time,
     /// The requests of each key, oldest first.
-    pending: HashMap<Arc<str>, VecDeque<Request>>,
+    pub pending: HashMap<Arc<str>, VecDeque<Request>>,
     unanswered: usize,
     /// How many of the unanswered requests may wait at the server.
     waiting: usize,
-    busy_since: Time,
+    pub busy_since: Time,
     requests: u64,
 }
 
@@ -285,17 +285,81 @@ impl Conn {
         }
         Some(request)
     }
+}
 
-    /// Returns when the connection needs a ping, counts as silent, or is reset.
-    pub fn due(&self) -> Time {
-        let read_at = self.read_at.unwrap_or_default();
-        let patience = if self.silent { RESET_AFTER_PING } else { SILENT_AFTER_PING };
-        match self.pinged_at {
-            Some(pinged_at) if read_at <= pinged_at => pinged_at + patience,
-            // Only one ping may be in flight, so it stands in for the next one.
-            Some(_) => read_at + PING_WHEN_BUSY + patience,
-            None if self.pending.is_empty() => read_at + PING_WHEN_IDLE,
-            None => read_at.max(self.busy_since) + PING_WHEN_BUSY,
+impl Machine {
+    pub fn received(&mut self, id: ConnId, data: &[u8]) {
+        let Some(conn) = self.pool.conn(id) else { return };
+        conn.read_at = Some(self.now);
+        if mem::take(&mut conn.silent) {
+            self.resume_awaiting_connection(|_| true);
         }
+        if let Err(reason) = self.read_lines(id, data) {
+            let peer = &self.pool.open(id).peer;
+            let message = format!("{peer}: resetting the connection: {reason}");
+            let spoke_http = |endpoint: &mut Endpoint| mem::replace(&mut endpoint.spoke_http, true);
+            let is_repeat = reason == SPEAKS_HTTP && self.pool.endpoint(id).is_some_and(spoke_http);
+            if !is_repeat {
+                self.log(Level::Warn, message);
+            }
+            self.disconnected(id, &reason);
+        }
+        self.resume_awaiting_places();
     }
+
+    /// Fails with the reason if the connection is out of step (SPEC.md 13.13).
+    fn read_lines(&mut self, id: ConnId, data: &[u8]) -> Result<(), String> {
+        let mut lines = mem::take(&mut self.pool.open(id).input);
+        lines.feed(data);
+        while let Some(line) = lines.next() {
+            self.dispatch(id, &Answer::parse(line).ok_or_else(|| why_malformed(line))?)?;
+        }
+        if lines.overflowed() {
+            return Err("the server sent a line of more than 1,024 bytes".into());
+        }
+        self.pool.open(id).input = lines;
+        Ok(())
+    }
+
+    fn dispatch(&mut self, id: ConnId, answer: &Answer<'_>) -> Result<(), String> {
+        let reply = &answer.reply;
+        // A known token is harmless only in the answer to a request that nobody relies on.
+        let is_plausible = |request: &Request| match (reply, request.owner) {
+            (Reply::Granted { token, .. }, Some(Owner::Acquire(call))) => {
+                !self.tokens.contains(token)
+                    || self.acquires.get(&call).is_none_or(|acquire| !acquire.relies_on(request))
+            }
+            _ => true,
+        };
+        let Some(request) = self.pool.open(id).take(answer, is_plausible, self.now) else {
+            return Err(match reply {
+                Reply::Refused(refusal) => format!("the server answered {refusal}"),
+                _ => "the server sent an answer that matches no request".into(),
+            });
+        };
+        if let Command::Hello = request.command {
+            return self.welcomed(id, reply);
+        }
+        if request.is_barrier() {
+            let is_served = matches!(reply, Reply::Cancelled(_));
+            self.order.barrier_answered(&request.key, request.position, is_served);
+        }
+        if let Some(owner) = request.owner
+            && !self.notify(owner, Event::Answered(&request, reply))
+        {
+            self.discard_late(&request, reply);
+        }
+        Ok(())
+    }
+}
+
+const SPEAKS_HTTP: &str = "the server speaks HTTP, like a node's admin port: \
+                           use the node's client port, which is 5625 by default";
+
+/// The usual cause is the wrong port (SPEC.md 13.33).
+fn why_malformed(line: &[u8]) -> String {
+    if line.starts_with(b"HTTP/") {
+        return SPEAKS_HTTP.into();
+    }
+    format!("not an answer of a Stile server: {}", line.escape_ascii())
 }

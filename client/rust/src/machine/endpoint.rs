@@ -1,51 +1,20 @@
 //! An address, its connection, and when to dial it (SPEC.md 13.2, 13.7 and 13.16).
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use log::Level;
+
 use super::address::Address;
 use super::conn::{Conn, ConnId};
-use super::timers::{NEVER, Time, backoff};
+use super::dial::Dial;
+use super::timers::backoff;
+use super::{Effect, Event, Machine, NEVER, Owner, Time};
 
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 const RETIRE_AFTER: Duration = Duration::from_secs(30);
 const RETIRE_FURTHER_AFTER: Duration = Duration::from_secs(10);
-
-/// What a dial needs: the IP addresses of the server, and the secret that the hello may carry.
-#[derive(Default)]
-pub(crate) struct Plan {
-    pub peers: Vec<SocketAddr>,
-    pub secret: Option<Vec<u8>>,
-}
-
-/// An attempt to connect. It lasts until a hello is answered, or each IP address has failed.
-pub(super) struct Dial {
-    /// Changes with the IP address.
-    pub id: ConnId,
-    /// Is [`NEVER`] until the plan is there.
-    pub deadline: Time,
-    pub started: Time,
-    pub plan: Plan,
-    /// Why the first IP addresses of the plan have failed.
-    pub problems: Vec<String>,
-}
-
-impl Dial {
-    /// Returns the IP address whose turn it is.
-    pub fn peer(&self) -> Option<SocketAddr> {
-        self.plan.peers.get(self.problems.len()).copied()
-    }
-
-    /// Returns the reason for each IP address, given that of the last.
-    pub fn describe(&self, last: &str) -> String {
-        if self.problems.is_empty() {
-            return last.into();
-        }
-        let problems = self.problems.iter().map(String::as_str).chain([last]);
-        let problems = self.plan.peers.iter().zip(problems);
-        problems.map(|(peer, why)| format!("{why} at {}", peer.ip())).collect::<Vec<_>>().join(", ")
-    }
-}
 
 pub(super) struct Endpoint {
     pub address: Address,
@@ -232,5 +201,54 @@ impl Endpoint {
             Some(_) if self.spare => "redirects",
             Some(_) => "connected",
         }
+    }
+}
+
+impl Machine {
+    /// Ends a dial or a connection. Its requests move on, oldest first.
+    pub fn disconnected(&mut self, id: ConnId, reason: &str) {
+        let jitter = self.jitter(id);
+        self.pool.failures += 1;
+        let failures = self.pool.failures;
+        let Some(endpoint) = self.pool.endpoint(id) else { return };
+        if let Some(dial) = &mut endpoint.dial
+            && dial.problems.len() + 1 < dial.plan.peers.len()
+        {
+            dial.problems.push(reason.into());
+            self.effects.push(Effect::Reset(id));
+            return self.dial_peer(id);
+        }
+        let (level, what) = if endpoint.dial.is_some() {
+            endpoint.last_failure = failures;
+            (Level::Debug, "cannot connect")
+        } else if endpoint.retire_at() <= self.now {
+            (Level::Debug, "connection closed")
+        } else {
+            self.troubles += 1;
+            (Level::Info, "connection lost")
+        };
+        let conn = endpoint.disconnect(reason, jitter, self.now);
+        let address = endpoint.address.clone();
+        let message = format!("{address}: {what}: {}", endpoint.state());
+        self.log(level, message);
+        self.effects.push(Effect::Reset(id));
+        for request in conn.into_iter().flat_map(|conn| conn.pending()) {
+            if let Some(owner) = request.owner {
+                self.notify(owner, Event::Dropped(&request, &address));
+            }
+        }
+        if self.pool.regular().all(|endpoint| endpoint.last_failure > 0) {
+            self.finish_connecting();
+        }
+        // An acquire may have to fail now. The other operations retry on their timers.
+        self.resume_awaiting_connection(|owner| matches!(owner, Owner::Acquire(_)));
+        self.resume_awaiting_places();
+    }
+
+    /// Returns a factor between 0.9 and 1.1, so that clients don't reconnect all at once.
+    fn jitter(&self, id: ConnId) -> f64 {
+        let hash =
+            BuildHasherDefault::<DefaultHasher>::new().hash_one((self.settings.random, id.0));
+        0.9 + 0.2 * (hash as f64 / u64::MAX as f64)
     }
 }

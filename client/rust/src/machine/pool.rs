@@ -1,14 +1,15 @@
-//! All endpoints: the rotation and redirects (SPEC.md 13.1, 13.4, 13.8, 13.9 and 13.16).
+//! All endpoints, and the rotation (SPEC.md 13.1, 13.4 and 13.5).
 
 use std::collections::BTreeMap;
 
 use super::address::Address;
 use super::conn::{Conn, ConnId};
 use super::endpoint::Endpoint;
+use super::redirect::Redirect;
 use super::wire::Profiles;
 use super::{Settings, Time};
+use crate::error::Result;
 
-const MAX_UNLISTED: usize = 16;
 const FORWARD_ADVICE: &str =
     "If clients can't reach each node directly, connect them to stiled --listen-forward";
 
@@ -29,13 +30,6 @@ pub(super) struct Route {
     pub asked: Vec<ConnId>,
 }
 
-struct Redirect {
-    sender: Address,
-    to: Address,
-    /// Why it was not followed.
-    refusal: Option<&'static str>,
-}
-
 pub(super) struct Pool {
     pub endpoints: Vec<Endpoint>,
     /// Counts failed dials, so that a call can tell which of them came after its start.
@@ -43,9 +37,9 @@ pub(super) struct Pool {
     /// The same for dials that succeeded.
     pub successes: u64,
     cursor: usize,
-    last_redirect: Option<Redirect>,
-    only_listed: bool,
-    connect_timeout: Time,
+    pub last_redirect: Option<Redirect>,
+    pub only_listed: bool,
+    pub connect_timeout: Time,
 }
 
 impl Pool {
@@ -87,32 +81,6 @@ impl Pool {
         self.endpoints.iter().filter(move |e| own.is_some_and(|own| own.address == e.address))
     }
 
-    /// Sees to it that `wanted` further connections to the server of `id` are on their way. Fails
-    /// with the reason if the last has failed after the count of failures was `since`.
-    pub fn extend(
-        &mut self,
-        id: ConnId,
-        wanted: usize,
-        since: u64,
-        now: Time,
-    ) -> Result<(), String> {
-        let further = || self.siblings(id).filter(|endpoint| endpoint.further);
-        let coming = further().filter(|endpoint| endpoint.is_coming()).count();
-        if let Some(failed) = further().find(|e| e.failed_dials > 0 && e.last_failure > since) {
-            let reason = || format!("{}: {}", failed.address, failed.state());
-            return if coming > 0 { Ok(()) } else { Err(reason()) };
-        }
-        for _ in coming..wanted {
-            let new = self.endpoint(id).expect("an open connection has an endpoint").sibling();
-            let is_down = |e: &&mut Endpoint| e.further && e.id().is_none() && !e.is_coming();
-            match self.endpoints.iter_mut().filter(is_down).find(|e| e.address == new.address) {
-                Some(down) => down.demand(now),
-                None => self.endpoints.push(new),
-            }
-        }
-        Ok(())
-    }
-
     pub fn endpoint(&mut self, id: ConnId) -> Option<&mut Endpoint> {
         self.endpoints.iter_mut().find(|endpoint| endpoint.id() == Some(id))
     }
@@ -128,12 +96,6 @@ impl Pool {
 
     pub fn usable(&self, id: ConnId) -> Option<&Conn> {
         self.endpoints.iter().filter_map(Endpoint::usable).find(|conn| conn.id == id)
-    }
-
-    /// Returns a further connection, if it is usable and has not redirected.
-    pub fn further(&self, id: ConnId) -> Option<&Conn> {
-        let further = self.endpoints.iter().filter(|e| e.further && !e.spare);
-        further.filter_map(Endpoint::usable).find(|conn| conn.id == id)
     }
 
     pub fn usable_at(&self, address: &Address) -> Option<&Conn> {
@@ -194,59 +156,6 @@ impl Pool {
     pub fn demand_all(&mut self, now: Time) {
         for endpoint in self.regular_mut() {
             endpoint.demand(now);
-        }
-    }
-
-    /// Makes the sender of a redirect a spare and dials the target, or says why it does not.
-    pub fn follow(&mut self, from: ConnId, to: &Address, now: Time) -> Result<(), &'static str> {
-        let result = self.try_follow(from, to, now);
-        let sender = self.endpoint(from).map(|endpoint| endpoint.address.clone());
-        self.last_redirect =
-            sender.map(|sender| Redirect { sender, to: to.clone(), refusal: result.err() });
-        result
-    }
-
-    fn try_follow(&mut self, from: ConnId, to: &Address, now: Time) -> Result<(), &'static str> {
-        let peer = self.open(from).peer.clone();
-        let sender = self.endpoint(from).expect("an open connection has an endpoint");
-        sender.demote(now);
-        if to.port == 0 {
-            return Err("the address is invalid");
-        }
-        if to.is_unspecified() {
-            return Err("it is the unspecified address");
-        }
-        if *to == sender.address || *to == peer {
-            return Err("it leads back to the server that sent it");
-        }
-        if to.is_loopback() && !peer.is_loopback() {
-            return Err("it is a loopback address of another machine");
-        }
-        if self.regular().all(|endpoint| endpoint.address != *to) {
-            if self.only_listed {
-                return Err("it is not among the addresses that the client was given");
-            }
-            if self.regular().filter(|endpoint| !endpoint.listed).count() >= MAX_UNLISTED {
-                return Err("16 addresses that the client was not given are in use already");
-            }
-            self.endpoints.push(Endpoint::new(to.clone(), false, self.connect_timeout));
-        }
-        for endpoint in self.regular_mut().filter(|endpoint| endpoint.address == *to) {
-            endpoint.promote();
-            endpoint.demand(now);
-        }
-        Ok(())
-    }
-
-    /// Says why a redirect that was followed leads to no server, in the words of SPEC.md 13.9.
-    fn why_unusable(&self, to: &Address) -> Option<&'static str> {
-        let targets = || self.regular().filter(|endpoint| endpoint.address == *to);
-        if targets().any(|endpoint| endpoint.live().is_some()) {
-            None
-        } else if targets().any(|endpoint| endpoint.needs_withheld_secret) {
-            Some("without TLS, the secret is sent only to addresses that the client was given")
-        } else {
-            Some("there is no connection to that address")
         }
     }
 

@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Owner;
+use super::endpoint::Endpoint;
+use super::{Effect, Event, Machine, Owner};
 
 /// An instant, counted from the start of the client on a monotonic clock.
 pub(crate) type Time = Duration;
@@ -36,5 +37,38 @@ impl Timers {
 
     pub fn due(&self, now: Time) -> Vec<Owner> {
         self.0.iter().take_while(|&&(at, _)| at <= now).map(|&(_, owner)| owner).collect()
+    }
+}
+
+impl Machine {
+    /// Returns when [`tick`](Self::tick) has work to do.
+    pub fn next_deadline(&self) -> Time {
+        let endpoints = self.pool.endpoints.iter().map(Endpoint::due);
+        let logs = self.long_waits.due.min(self.warnings.due());
+        endpoints.fold(self.timers.next().min(self.grace_ends()).min(logs), Time::min)
+    }
+
+    /// Runs the timers that are due.
+    pub fn tick(&mut self) {
+        for index in 0..self.pool.endpoints.len() {
+            self.check_endpoint(index);
+        }
+        let is_retired = |e: &mut Endpoint| e.retire_at() <= self.now && e.id().is_none();
+        for retired in self.pool.endpoints.extract_if(.., is_retired) {
+            if self.settings.is_tied && !retired.further {
+                self.effects.push(Effect::Retired(retired.address));
+            }
+        }
+        for owner in self.timers.due(self.now) {
+            self.notify(owner, Event::Timer);
+        }
+        self.ask_about_long_waits();
+        self.log_counts(self.now);
+        self.resume_awaiting_places();
+        for index in 0..self.pool.endpoints.len() {
+            if self.pool.endpoints[index].dial_at <= self.now {
+                self.dial(index);
+            }
+        }
     }
 }

@@ -1,0 +1,51 @@
+//! The end of a job that runs once per period (SPEC.md 13.23).
+
+use std::time::Duration;
+
+use super::keep::Keep;
+use super::{Grant, released};
+use crate::error::{Error, ErrorKind};
+use crate::machine::{Id, Machine, Time};
+
+/// What a finish leaves behind (SPEC.md 13.23).
+pub(super) struct Record {
+    pub value: Vec<u8>,
+    pub until: Time,
+}
+
+impl Machine {
+    /// Sets a last lease, perhaps with a record. From then on the lock is neither renewed nor
+    /// released.
+    pub fn leave(&mut self, call: Id, grant: Id, lease: Duration, record: Option<Vec<u8>>) {
+        self.update_held(call, grant, |grant, machine| grant.leave(call, lease, record, machine));
+    }
+}
+
+impl Grant {
+    fn leave(&mut self, call: Id, lease: Duration, record: Option<Vec<u8>>, m: &mut Machine) {
+        if record.is_some() {
+            // A late keep can't hurt the record, so the finish need not wait for one.
+            self.fail_keeps(released, m);
+        }
+        (self.options.renew, self.is_left) = (false, true);
+        let Some(value) = record else { return self.keep(call, lease, m) };
+        let record = Some(Record { value, until: m.now + lease });
+        self.keeps.push_back(Keep { call: Some(call), record, ..Keep::default() });
+        self.send_keep(m);
+    }
+
+    /// Whether the record of a job that is done is on its way.
+    pub(in crate::machine) fn is_recording(&self) -> bool {
+        self.keeps.front().is_some_and(|keep| keep.record.is_some())
+    }
+
+    /// A record is sent until the lease ends (SPEC.md 13.23).
+    pub(super) fn give_up_record(&mut self, m: &mut Machine) {
+        if self.is_recording() {
+            let servers = m.pool.describe(&Default::default());
+            let problem = format!("no server confirmed it before the lease ended ({servers})");
+            let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
+            self.finish_keep(Err(error), m);
+        }
+    }
+}
