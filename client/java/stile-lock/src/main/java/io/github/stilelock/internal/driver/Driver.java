@@ -13,6 +13,8 @@ import io.github.stilelock.internal.machine.Machine;
 import io.github.stilelock.internal.machine.Once;
 import io.github.stilelock.internal.machine.Period;
 import io.github.stilelock.internal.machine.Query;
+import io.github.stilelock.internal.machine.Release;
+import io.github.stilelock.internal.machine.Renewal;
 import io.github.stilelock.internal.machine.Resume;
 import io.github.stilelock.internal.machine.Seeker;
 import io.github.stilelock.internal.machine.Settings;
@@ -209,7 +211,7 @@ public final class Driver {
   }
 
   public void stopRenewing(Grant grant) {
-    execute(grant::stopRenewing);
+    execute(now -> Renewal.stop(grant, now));
   }
 
   public Seeker<Grant> resume(Terms terms, long token, Grant claim) {
@@ -268,8 +270,8 @@ public final class Driver {
     }
     executor.accept(
         blockEnd == null
-            ? now -> grant.release(release, now)
-            : now -> grant.releaseFast(release, blockEnd, now));
+            ? now -> Release.start(grant, release, now)
+            : now -> Release.fast(grant, release, blockEnd, now));
     return release.result;
   }
 

@@ -320,7 +320,7 @@ public final class Acquire extends Seeker<Grant> {
     } else if (answer.op() == 'A' && !isRepeated(answer.value()) && !isCancelled(request)) {
       var unwanted = new Grant(machine, terms, answer.value(), request.connection);
       unwanted.setLease(now, answer.leaseMillis());
-      unwanted.releaseInBackground(now);
+      Release.inBackground(unwanted, now);
       if (awaited) {
         // A request with this nonce could still get the released grant: SPEC.md 13.10.
         nonce = new Nonce();
@@ -463,7 +463,7 @@ public final class Acquire extends Seeker<Grant> {
     } else if (remaining > 0) {
       handOut(grant, now);
     } else {
-      grant.releaseInBackground(now);
+      Release.inBackground(grant, now);
       restartAfterLateGrant(connection, now);
     }
   }
@@ -622,7 +622,7 @@ public final class Acquire extends Seeker<Grant> {
     Conn connection = pending == null ? null : pending.connection;
     pending = null;
     if (grant != null) {
-      grant.releaseInBackground(now);
+      Release.inBackground(grant, now);
     } else if (!nonce.value.isEmpty() && (nonce.unsettled || connection != null)) {
       cancel = Delivery.ofNonce(machine, terms.key(), nonce.value);
       if (tried != null || heldBack != null) {

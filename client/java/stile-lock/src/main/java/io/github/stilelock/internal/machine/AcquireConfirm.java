@@ -29,7 +29,7 @@ final class AcquireConfirm implements Pending.Owner {
       late.forget();
       acquire.restartAfterLateGrant(request.connection, now);
     } else {
-      late.releaseInBackground(now);
+      Release.inBackground(late, now);
       acquire.restartAfterLateGrant(request.connection, now);
     }
   }
@@ -48,7 +48,7 @@ final class AcquireConfirm implements Pending.Owner {
   private void askAgain(long now) {
     acquire.grant = null;
     if (acquire.nonce.value.isEmpty()) {
-      late.releaseInBackground(now);
+      Release.inBackground(late, now);
     } else {
       // The same nonce will bring the same token.
       acquire.machine.grants.remove(late.token);

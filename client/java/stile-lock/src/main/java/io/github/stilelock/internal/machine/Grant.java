@@ -4,10 +4,8 @@ import static io.github.stilelock.internal.machine.Timers.MILLISECOND;
 import static io.github.stilelock.internal.machine.Timers.NEVER;
 import static io.github.stilelock.internal.machine.Timers.SECOND;
 
-import io.github.stilelock.ForbiddenException;
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileException;
-import io.github.stilelock.UnsupportedException;
 import java.lang.System.Logger.Level;
 import java.lang.ref.Reference;
 import java.util.ArrayDeque;
@@ -21,26 +19,23 @@ public final class Grant {
   private static final long COUNTED_PERCENT = 99;
 
   private static final long MAX_LEADER_NOTICE = 10 * SECOND;
-  private static final long RETRY_FORBIDDEN = 3 * SECOND;
-  private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
-  private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
   private static final String RAN_OUT = "its lease ended before it was renewed";
   static final String ENDED_BY_SERVER = "the server had ended it";
 
   final String token;
-  private final Machine machine;
+  final Machine machine;
   private final Terms terms;
-  private final long mishapsAtGrant;
+  final long mishapsAtGrant;
   private final Timers.Timer timer;
   private final CompletableFuture<String> lost = new CompletableFuture<>();
 
   /** The first keep is under way. The others wait, so that they take effect in order. */
-  private final Deque<Keep> keeps = new ArrayDeque<>(1);
+  final Deque<Keep> keeps = new ArrayDeque<>(1);
 
-  private volatile @Nullable Reference<?> handle;
-  private volatile @Nullable Thread owner;
-  private volatile long leaseMillis;
-  private volatile long leaseEnd;
+  volatile @Nullable Reference<?> handle;
+  volatile @Nullable Thread owner;
+  volatile long leaseMillis;
+  volatile long leaseEnd;
 
   /** What an error names. It does not shrink with the renewals under an account's max-hold. */
   private volatile long wholeLeaseMillis;
@@ -49,7 +44,7 @@ public final class Grant {
   private volatile long holdEnd = NEVER;
 
   /** A leader's notice before the last renewal, if that still applies. */
-  private volatile long leastNotice;
+  volatile long leastNotice;
 
   /** Why the holder can no longer rely on the lock; null while it can. */
   private volatile @Nullable String endReason;
@@ -61,24 +56,24 @@ public final class Grant {
   private volatile @Nullable String warning;
 
   /** Null unless the lock was resumed. */
-  private volatile @Nullable Claim claim;
+  volatile @Nullable Claim claim;
 
   /** Null unless this grant is a claim. It runs when the claim is lost. */
   private @Nullable Runnable onClaimLoss;
 
-  private Conn connection;
-  private long leaseStart;
-  private long renewNotBefore;
+  Conn connection;
+  long leaseStart;
+  long renewNotBefore;
 
   /** When a server last showed that the lock is held; never, until the caller has it. */
-  private long shownAt = NEVER;
+  long shownAt = NEVER;
 
   /** When the client read the grant, or the answer to the last keep. */
-  private long answeredAt;
+  long answeredAt;
 
-  private boolean renews;
+  boolean renews;
   private boolean ended;
-  private boolean released;
+  boolean released;
 
   /** The shortest lease among unanswered keeps. A server may read one after a newer keep. */
   private long leaseCapMillis = Long.MAX_VALUE;
@@ -197,7 +192,7 @@ public final class Grant {
     return terms.renews() && remaining(now) < leaderNotice(leaseMillis * MILLISECOND);
   }
 
-  private long leaderNotice(long lease) {
+  long leaderNotice(long lease) {
     return Math.max(leastNotice, Math.min(lease / 3, MAX_LEADER_NOTICE));
   }
 
@@ -222,18 +217,6 @@ public final class Grant {
     schedule();
   }
 
-  /** Asks whether a lock that was held over a lost connection still is: SPEC.md 13.18. */
-  void checkIfHeldAt(long lostAt, long now) {
-    if (shownAt > lostAt || !keeps.isEmpty() || !checkLease(now)) {
-      return;
-    }
-    if (renews) {
-      renew(now);
-    } else {
-      keep(new Keep(machine, this, millisLeft(now), Keep.Purpose.CHECK), now);
-    }
-  }
-
   Conn connection() {
     return connection;
   }
@@ -246,12 +229,12 @@ public final class Grant {
   }
 
   /** Returns until when the client counts on a lease that began no earlier than {@code start}. */
-  private static long count(long start, long millis) {
+  static long count(long start, long millis) {
     return start + millis * (MILLISECOND * COUNTED_PERCENT / 100);
   }
 
   /** Returns the length of the lease that the count stands for, in nanoseconds. */
-  private long countedLease() {
+  long countedLease() {
     return (leaseEnd - leaseStart) / COUNTED_PERCENT * 100;
   }
 
@@ -259,22 +242,12 @@ public final class Grant {
   void schedule() {
     if (!ended) {
       long lossAt = Math.min(holdEnd, endReason == null ? noticeAt() : leaseEnd);
-      timer.set(Math.min(renewalAt(), lossAt));
+      timer.set(Math.min(Renewal.dueAt(this), lossAt));
     }
-  }
-
-  private long renewalAt() {
-    return renews && keeps.isEmpty()
-        ? Math.max(leaseStart + thirdOfLease(), renewNotBefore)
-        : NEVER;
   }
 
   private long noticeAt() {
     return terms.leads() ? leaseEnd - leaderNotice(countedLease()) : leaseEnd;
-  }
-
-  private long thirdOfLease() {
-    return countedLease() / 3;
   }
 
   private void onTimer(long now) {
@@ -289,25 +262,10 @@ public final class Grant {
       // The renewal goes on, to keep the next leader out until this one has stopped.
       announceLoss(withLength("its lease is about to end"));
     }
-    if (now >= renewalAt()) {
-      renew(now);
+    if (now >= Renewal.dueAt(this)) {
+      Renewal.renew(this, now);
     }
     schedule();
-  }
-
-  private void renew(long now) {
-    Reference<?> reference = handle;
-    boolean collected = reference != null && reference.refersTo(null);
-    if (collected || (owner != null && !owner.isAlive())) {
-      renews = false;
-      String fate =
-          collected
-              ? " was garbage collected without being closed"
-              : " was not unlocked by the thread \"" + owner.getName() + "\", which has ended";
-      machine.warn("a lock was never closed", this + fate + ": its lease will run out");
-    } else {
-      keep(new Keep(machine, this, Math.max(1, leaseMillis), Keep.Purpose.AUTOMATIC), now);
-    }
   }
 
   /** Returns whether the lease still runs, and loses the lock if it has ended. */
@@ -433,11 +391,6 @@ public final class Grant {
         Wire.finish(terms.key(), token, millis, record), terms.key(), token, owner, now);
   }
 
-  public void stopRenewing(long now) {
-    renews = false;
-    schedule();
-  }
-
   /** A server may read the keep at any time from now on, and it may shorten the lease. */
   void keepSent(Keep.Purpose purpose, long millis, long now) {
     if (purpose == Keep.Purpose.MANUAL) {
@@ -474,7 +427,7 @@ public final class Grant {
         leaseEnd = Math.min(leaseEnd, count(request.sentAt, millis));
       } else {
         if (keep.purpose == Keep.Purpose.AUTOMATIC) {
-          allowForShrinking(request.sentAt, millis, now);
+          Renewal.allowForShrinking(this, request.sentAt, millis, now);
         } else if (onClaimLoss == null) {
           machine.shortened.check(
               this, terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
@@ -485,38 +438,10 @@ public final class Grant {
     endKeep(keep, now);
   }
 
-  /** Of several holders, the answer names only the one with the lowest token: SPEC.md 13.18. */
-  void checked(Keep check, Pending request, Answer holder, long now) {
-    int order = Long.compareUnsigned(Long.parseUnsignedLong(holder.value()), token());
-    boolean mayShare = order < 0 && holder.holders() > 1;
-    if (order == 0) {
-      leaseEnd = Math.min(leaseEnd, count(request.sentAt, holder.leaseMillis()));
-    } else if (!mayShare) {
-      lose(ENDED_BY_SERVER);
-      return;
-    }
-    connection = request.connection;
-    shownAt = request.sentAt;
-    endKeep(check, now);
-  }
-
-  private void endKeep(Keep keep, long now) {
+  void endKeep(Keep keep, long now) {
     if (checkLease(now) && keeps.remove(keep)) {
       keep.succeed(null);
       startNextKeep(now);
-    }
-  }
-
-  /**
-   * Under an account's max-hold, renewals get ever shorter leases with the same end: SPEC.md 10.5.
-   * That must neither use up a leader's notice nor end in a burst of keeps.
-   */
-  private void allowForShrinking(long start, long millis, long now) {
-    long notice = leaderNotice(countedLease());
-    boolean keepsEnd = count(start, millis) + notice / 2 >= leaseEnd;
-    leastNotice = keepsEnd ? notice : 0;
-    if (keepsEnd && millis < leaseMillis * 3 / 4) {
-      renewNotBefore = now + FollowUp.RESEND_EVERY;
     }
   }
 
@@ -527,10 +452,7 @@ public final class Grant {
       forget();
     }
     if (keep.purpose == Keep.Purpose.AUTOMATIC) {
-      renews &= !(error instanceof UnsupportedException);
-      renewNotBefore =
-          now + (error instanceof ForbiddenException ? RETRY_FORBIDDEN : FollowUp.RESEND_EVERY);
-      machine.warn("a renewal failed", String.valueOf(error.getMessage()));
+      Renewal.failed(this, error, now);
     }
     startNextKeep(now);
   }
@@ -546,18 +468,8 @@ public final class Grant {
     return Delivery.ofToken(machine, terms.key(), token).before(claim);
   }
 
-  private boolean isHeld(long now) {
+  boolean isHeld(long now) {
     return checkLease(now) && endReason == null;
-  }
-
-  /** Ends the renewal and releases the lock. */
-  public void release(Delivery release, long now) {
-    if (isHeld(now)) {
-      forget();
-      release.start(connection, leaseEnd, now);
-    } else {
-      releaseLost(release, now);
-    }
   }
 
   /** Sends the final keep of a job. A loss has asked the job to stop, so it may be half done. */
@@ -565,33 +477,8 @@ public final class Grant {
     if (isHeld(now)) {
       keep(keep, now);
     } else {
-      releaseLost(keep, now);
+      Release.afterLoss(this, keep, now);
     }
-  }
-
-  /**
-   * Releases a lost lock, and fails the holder's call with the loss: SPEC.md 13.28. The call waits
-   * for the answer only after the close, because the process is then about to exit: SPEC.md 13.31.
-   */
-  private void releaseLost(Call<?> call, long now) {
-    Delivery release = releaseInBackground(now);
-    LeaseLostException loss = notHeld(false);
-    if (release != null && machine.isClosed() && now < leaseEnd) {
-      release.result.whenComplete((none, error) -> call.result.completeExceptionally(loss));
-    } else {
-      call.fail(loss);
-    }
-  }
-
-  /** Like {@link #release}, for a block that need not wait for the answer: SPEC.md 13.24. */
-  public void releaseFast(Delivery release, CompletableFuture<@Nullable Void> blockEnd, long now) {
-    // A node does not announce that the active role has moved.
-    boolean heardLately = now - answeredAt <= MAX_SILENCE_FOR_FAST_RELEASE;
-    // The release of a resumed lock has several steps.
-    if (heardLately && claim == null && remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
-      release.endBlockWhenWritten(blockEnd, mishapsAtGrant);
-    }
-    release(release, now);
   }
 
   /** Leaves the lock to another client. A lost lock stays for its release: SPEC.md 13.22. */
@@ -619,19 +506,6 @@ public final class Grant {
     machine.unreleased.remove(this);
     timer.stop();
     end();
-  }
-
-  /** Returns the release, or null if none may be sent. */
-  @Nullable Delivery releaseInBackground(long now) {
-    boolean mayBeResumedElsewhere = claim != null && claim.remaining(now) == 0;
-    boolean sends = !released && !mayBeResumedElsewhere;
-    forget();
-    if (!sends) {
-      return null;
-    }
-    Delivery release = newRelease();
-    release.start(connection, leaseEnd, now);
-    return release;
   }
 
   @Override

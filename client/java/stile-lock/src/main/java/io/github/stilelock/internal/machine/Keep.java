@@ -134,7 +134,7 @@ public final class Keep extends FollowUp {
     if (answer.op() == 'K' || answer.op() == 'F') {
       grant.kept(this, request, answer.leaseMillis(), now);
     } else if (answer.op() == 'W' && !isDone()) {
-      grant.checked(this, request, answer, now);
+      Renewal.checked(grant, this, request, answer, now);
     } else if (latest && !isDone()) {
       notKept(request, answer, now);
     }

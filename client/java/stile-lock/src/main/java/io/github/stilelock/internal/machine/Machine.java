@@ -147,7 +147,7 @@ public final class Machine {
     }
     if (connection.supports("keep") && !closed) {
       long lastLoss = connection.endpoint.node.lastLoss();
-      List.copyOf(grants.values()).forEach(grant -> grant.checkIfHeldAt(lastLoss, now));
+      List.copyOf(grants.values()).forEach(grant -> Renewal.checkIfHeldAt(grant, lastLoss, now));
     }
   }
 

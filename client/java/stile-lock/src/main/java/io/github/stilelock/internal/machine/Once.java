@@ -208,7 +208,8 @@ public final class Once {
     } catch (UnsupportedException noReaders) {
       probe = probe("#" + grant().token, needed, 1); // Nobody uses this key again.
     }
-    executor.accept(probe::releaseInBackground);
+    Grant granted = probe;
+    executor.accept(now -> Release.inBackground(granted, now));
     if (probe.leaseMillis() + Duration.between(start, host.now()).toMillis() + 2 < needed) {
       throw new IllegalArgumentException(
           ("period is %s, but the servers grant at most %s:"
@@ -238,7 +239,7 @@ public final class Once {
     long left = Wire.ceilMillis(Duration.between(now, until).toNanos());
     if (left <= 0) {
       Delivery release = held.newRelease();
-      executor.accept(at -> held.release(release, at));
+      executor.accept(at -> Release.start(held, release, at));
       return release.result;
     }
     String record =

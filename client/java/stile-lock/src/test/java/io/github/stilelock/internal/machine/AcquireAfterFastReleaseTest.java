@@ -30,7 +30,7 @@ class AcquireAfterFastReleaseTest {
 
   private void endBlock(Grant grant) {
     Delivery release = grant.newRelease();
-    grant.releaseFast(release, new CompletableFuture<>(), world.now);
+    Release.fast(grant, release, new CompletableFuture<>(), world.now);
     world.run(0);
     assertThat(release.isUnawaited()).isTrue();
   }
@@ -162,7 +162,7 @@ class AcquireAfterFastReleaseTest {
     World.Server third = world.servers.get(2);
     first.answer("R", "M R door " + third.address);
     second.crash();
-    grant.releaseFast(grant.newRelease(), new CompletableFuture<>(), world.now);
+    Release.fast(grant, grant.newRelease(), new CompletableFuture<>(), world.now);
     world.machine.close(world.now);
     assertThat(world.machine.isDrained()).isFalse();
     world.run(500);

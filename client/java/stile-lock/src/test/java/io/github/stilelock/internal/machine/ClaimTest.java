@@ -223,7 +223,7 @@ class ClaimTest {
     Grant lock = resume();
     server.ignore("R");
     var blockEnd = new CompletableFuture<Void>();
-    lock.releaseFast(lock.newRelease(), blockEnd, world.now);
+    Release.fast(lock, lock.newRelease(), blockEnd, world.now);
     world.run(500);
     assertThat(blockEnd).isNotDone();
   }

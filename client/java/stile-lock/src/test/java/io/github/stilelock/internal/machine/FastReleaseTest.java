@@ -21,7 +21,7 @@ class FastReleaseTest {
 
   private CompletableFuture<Void> endBlock(Grant grant) {
     var blockEnd = new CompletableFuture<Void>();
-    grant.releaseFast(grant.newRelease(), blockEnd, world.now);
+    Release.fast(grant, grant.newRelease(), blockEnd, world.now);
     world.run(1);
     return blockEnd;
   }
@@ -67,7 +67,7 @@ class FastReleaseTest {
     var blockEnd = new CompletableFuture<Void>();
     Delivery release = grant.newRelease();
     release.forwardResult(blockEnd);
-    grant.releaseFast(release, blockEnd, world.now);
+    Release.fast(grant, release, blockEnd, world.now);
     world.socketsFull = true;
     world.run(1);
     grant.connection().flushed();

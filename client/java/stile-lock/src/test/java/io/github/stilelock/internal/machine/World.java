@@ -82,7 +82,7 @@ final class World {
 
   CompletableFuture<Void> release(Grant grant) {
     Delivery release = grant.newRelease();
-    grant.release(release, now);
+    Release.start(grant, release, now);
     return release.result;
   }
 
