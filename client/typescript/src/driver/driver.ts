@@ -1,4 +1,15 @@
-/** The machine's sockets and clock. */
+/**
+ * The machine's sockets and clock. biome.json keeps this folder from importing the public API.
+ *
+ * - driver.ts: feeds the machine and applies its effects, with the dials and the sockets (SPEC.md 13.2, 13.31)
+ * - clock.ts: the real clock and timers, also under a test's fake timers
+ * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
+ * - secret.ts: the secret, from a string, a file or a function
+ * - hanging-dials.ts: dials that would hold up the end of the program (13.31)
+ * - lifeline.ts: the socket of a lifeline (13.29)
+ * - log.ts: the calls of the user's logger, and the default log (13.34)
+ * - hook.ts: the calls of the user's hook for events (13.34)
+ */
 import { promises as dns } from "node:dns";
 import { once } from "node:events";
 import * as net from "node:net";

@@ -1,11 +1,54 @@
 /**
- * The protocol as a state machine without I/O. It owns the connections, the calls and the held locks; each of these parts
- * declares what it needs of the machine.
+ * The protocol as a state machine without I/O or a clock (SPEC.md 13). It owns the connections, the calls and the held locks;
+ * each of these parts declares what it needs of the machine. biome.json says what this folder may import.
  *
  * Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks` and
  * `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
+ *
+ * The machine itself:
+ *
+ * - machine.ts: the state, the inputs, and the closing (13.31)
+ * - settings.ts: the options of a client and of a call
+ * - call.ts: the wait of a caller, and its result
+ * - effects.ts: the work for the driver
+ * - warning.ts: the count in place of many similar warnings (13.34)
+ * - timers.ts: what is due
+ * - list.ts: a list and a set that allocate little
+ * - wire.ts: the lines of the protocol (2 to 5), and what an answer says of a holder (4.9)
+ *
+ * Connections:
+ *
+ * - address.ts: an address, and when two are the same
+ * - pool.ts: all endpoints, and the rotation (13.1, 13.4, 13.5)
+ * - endpoint.ts: one address, its dial, and when it is dialled again (13.2)
+ * - redirect.ts: which redirects are followed (13.8, 13.9)
+ * - further.ts: further connections to an address whose own is full (13.16)
+ * - conn.ts: one connection (13.13), with its pending requests (3.2), hello (13.20), silence (13.3) and backlog (13.16)
+ * - lifeline.ts: when lifelines are dialled, pinged and given up (13.29)
+ *
+ * Acquires:
+ *
+ * - acquire.ts: the call and its requests (13.6, 13.10), its nonce (9.8, 9.9), and the keep that confirms a short grant (13.11)
+ * - route.ts: which connection a call asks next, and when it gives up (13.7)
+ * - order.ts: the order of one client's calls for a key (13.17)
+ * - second-try.ts: an acquire that the client's own released lock has refused, and the fast releases that it waits for (13.24)
+ * - several.ts: the tries for several keys (13.21); `Client.acquireAll` has the later steps
+ * - query.ts: the question who holds a key (13.20)
+ * - long-wait.ts: the warning that names the holder (13.27)
+ *
+ * Locks:
+ *
+ * - grant.ts: a lock from its grant to its end, the count of its lease (13.11), and the limit on holding (13.28)
+ * - shortened.ts: the warning of a lease that is shorter than the user asked for (13.33)
+ * - keep.ts: one keep on its way (13.11), or the record of a job that runs once per period (13.23)
+ * - renewal.ts: renewal in the background, and the check after a lost connection (13.18, 13.32)
+ * - delivery.ts: a release or a cancel on its way (13.12)
+ * - resume.ts: passing a lock on (13.22)
+ * - claim.ts: the claim of a resumed lock (13.22)
+ *
+ * The release (13.12) and the fast release (13.24) have no files. They are the methods `release` and `mayReleaseFast` in
+ * grant.ts, which a resumed lock overrides. ../lock.ts gives the caller their result.
  */
-
 import { ClosedError, TooManyCallsError } from "../errors.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
