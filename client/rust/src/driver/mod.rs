@@ -1,4 +1,18 @@
-//! The one task that gives the machine its sockets and its timer.
+//! Runs the machine with sockets, threads and a clock. Of the API it knows only errors and events.
+//!
+//! - `mod.rs`: the one task that gives the machine its sockets and its timer
+//! - `shared.rs`: the machine behind a mutex, where callers and that task meet
+//! - `inbox.rs`: where several callers leave their acquires and releases
+//! - `call.rs`: the future of a call
+//! - `loan.rs`: the only caller of a blocking client runs the driver itself
+//! - `socket.rs`: one open connection
+//! - `transport.rs`: the lookup, TCP and TLS (SPEC.md 13.2)
+//! - `secret.rs`: the sources of the secret
+//! - `log.rs`: the log and the hook (13.34)
+//! - `queue.rs`: the queue that each of these two has (13.34)
+//! - `lifeline.rs`: the connections whose close proves that the process has ended (13.29)
+//! - `lifeline/connection.rs`: the lifeline to one address (4.10, 4.11)
+//! - `unless.rs`: a race of two futures
 
 pub mod call;
 pub mod inbox;

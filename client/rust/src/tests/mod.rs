@@ -1,4 +1,5 @@
-//! All but the vectors and the lifelines run the whole client on Tokio's paused clock, without sockets.
+//! All but the layers, the vectors and the lifelines run the whole client on Tokio's paused clock,
+//! without sockets.
 
 mod batches;
 mod blocked;
@@ -13,6 +14,7 @@ mod events;
 mod failover;
 mod faults;
 mod inbox;
+mod layers;
 mod leases;
 mod lifelines;
 mod losses;
