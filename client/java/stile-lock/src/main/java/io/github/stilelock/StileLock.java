@@ -4,11 +4,11 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
+import io.github.stilelock.internal.driver.Handle;
 import io.github.stilelock.internal.driver.Log;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Once;
 import io.github.stilelock.internal.machine.Wire;
-import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -40,6 +40,7 @@ public final class StileLock implements AutoCloseable {
   private final boolean shared;
   private final boolean fastRelease;
   private final AtomicBoolean released = new AtomicBoolean();
+  private final Handle handle = new Handle(this);
 
   /** Set before the program gets the lock, if the client has a hook. */
   private Hook.@Nullable Hold hold;
@@ -50,7 +51,7 @@ public final class StileLock implements AutoCloseable {
     this.key = key;
     this.shared = share != 1;
     this.fastRelease = fastRelease;
-    grant.renewWhileReachable(new WeakReference<>(this));
+    grant.renewFor(handle);
   }
 
   void reportTo(Hook hook, long waitedNanos) {
@@ -349,7 +350,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   void ownedBy(Thread owner) {
-    grant.renewWhileAlive(owner);
+    handle.ownedBy(owner);
   }
 
   boolean isInDanger() {

@@ -7,7 +7,6 @@ import static io.github.stilelock.internal.machine.Timers.SECOND;
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileException;
 import java.lang.System.Logger.Level;
-import java.lang.ref.Reference;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.concurrent.CompletableFuture;
@@ -32,8 +31,7 @@ public final class Grant {
   /** The first keep is under way. The others wait, so that they take effect in order. */
   final Deque<Keep> keeps = new ArrayDeque<>(1);
 
-  volatile @Nullable Reference<?> handle;
-  volatile @Nullable Thread owner;
+  volatile Renewal.@Nullable Holder holder;
   volatile long leaseMillis;
   volatile long leaseEnd;
 
@@ -177,14 +175,9 @@ public final class Grant {
     return reason + " (the lease was " + Wire.seconds(wholeLeaseMillis) + " s)";
   }
 
-  /** Stops the renewal once this reference is cleared. */
-  public void renewWhileReachable(Reference<?> handle) {
-    this.handle = handle;
-  }
-
-  /** Stops the renewal once this thread has ended. */
-  public void renewWhileAlive(Thread owner) {
-    this.owner = owner;
+  /** Stops the renewal once this holder has gone. */
+  public void renewFor(Renewal.Holder holder) {
+    this.holder = holder;
   }
 
   /** Whether the lock is renewed, but so little of its lease is left that a leader should stop. */
@@ -292,7 +285,7 @@ public final class Grant {
 
   /** Whether closing waits for the release. Leader elections such as Spring's hold a view. */
   boolean delaysClosing() {
-    return (terms.inBlock() && !blockReturnedFuture) || owner != null;
+    return (terms.inBlock() && !blockReturnedFuture) || (holder != null && holder.isThread());
   }
 
   /** Nothing interrupts the work behind a future, so closing does not wait for that work. */

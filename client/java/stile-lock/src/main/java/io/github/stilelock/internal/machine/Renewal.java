@@ -6,7 +6,7 @@ import static io.github.stilelock.internal.machine.Timers.SECOND;
 import io.github.stilelock.ForbiddenException;
 import io.github.stilelock.StileException;
 import io.github.stilelock.UnsupportedException;
-import java.lang.ref.Reference;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Renewal in the background, and the check after a lost connection: SPEC.md 13.18 and 13.32.
@@ -15,6 +15,15 @@ import java.lang.ref.Reference;
  */
 public final class Renewal {
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
+
+  /** What the driver knows of the program's hold on a lock. */
+  public interface Holder {
+    /** Says why the program can't close the lock any more. Returns null while it can. */
+    @Nullable String fate();
+
+    /** Whether a thread holds the lock through a view. */
+    boolean isThread();
+  }
 
   private Renewal() {}
 
@@ -29,17 +38,12 @@ public final class Renewal {
   }
 
   static void renew(Grant grant, long now) {
-    Reference<?> reference = grant.handle;
-    boolean collected = reference != null && reference.refersTo(null);
-    if (collected || (grant.owner != null && !grant.owner.isAlive())) {
+    Holder holder = grant.holder;
+    String fate = holder == null ? null : holder.fate();
+    if (fate != null) {
       grant.renews = false;
-      String fate =
-          collected
-              ? " was garbage collected without being closed"
-              : " was not unlocked by the thread \""
-                  + grant.owner.getName()
-                  + "\", which has ended";
-      grant.machine.warn("a lock was never closed", grant + fate + ": its lease will run out");
+      grant.machine.warn(
+          "a lock was never closed", grant + " " + fate + ": its lease will run out");
     } else {
       grant.keep(
           new Keep(grant.machine, grant, Math.max(1, grant.leaseMillis), Keep.Purpose.AUTOMATIC),

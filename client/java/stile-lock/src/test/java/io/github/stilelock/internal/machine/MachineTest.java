@@ -8,7 +8,7 @@ import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
-import java.lang.ref.WeakReference;
+import io.github.stilelock.internal.driver.Handle;
 import java.util.List;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -135,7 +135,7 @@ class MachineTest {
   @Test
   void forgottenLockRunsOutWithAWarning() {
     Grant grant = hold();
-    grant.renewWhileReachable(new WeakReference<>(null));
+    grant.renewFor(new Handle(null));
     world.run(30_000);
     assertThat(first.received("KR")).isEmpty();
     assertThat(grant.lost()).isDone();

@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.UndeliveredException;
+import io.github.stilelock.internal.driver.Handle;
 import java.util.ArrayList;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
@@ -208,7 +209,9 @@ class OutageTest {
   @Test
   void closingClientWaitsForAThreadToUnlock() {
     Grant grant = hold(9000, true);
-    grant.renewWhileAlive(Thread.currentThread());
+    var handle = new Handle(this);
+    handle.ownedBy(Thread.currentThread());
+    grant.renewFor(handle);
     world.machine.close(world.now);
     world.run(500);
     assertThat(world.machine.mayEndClosing()).isFalse();
