@@ -1,3 +1,22 @@
+/**
+ * Runs the machine with sockets, threads and a clock. Of the public API, this package uses only
+ * exceptions. The numbers are clauses of SPEC.md.
+ *
+ * <ul>
+ *   <li>{@code Driver}: the I/O thread, the way into the machine, and closing (13.31)
+ *   <li>{@code Futures}: the wait of a caller
+ *   <li>{@code Handle}: notices a lock that the program can't close any more
+ *   <li>{@code RealTime}: the wall clock and the sleeps of a job that runs once per period (13.23)
+ *   <li>{@code Sockets}: the sockets behind the machine's connections
+ *   <li>{@code Dialer}: the secret, DNS, TCP and TLS before a hello (13.2)
+ *   <li>{@code Transport}: one TCP connection
+ *   <li>{@code TlsTransport}: one TLS connection (11.7)
+ *   <li>{@code Lifelines}: all lifelines, and the grants that must outlive the process (13.29)
+ *   <li>{@code Lifeline}: the lifeline to one address (13.29)
+ *   <li>{@code Log}: who writes which line, and the lines that are dropped (13.34)
+ *   <li>{@code Queue}: a thread that calls the user's logger or hook (13.34)
+ * </ul>
+ */
 @NullMarked
 package io.github.stilelock.internal.driver;
 

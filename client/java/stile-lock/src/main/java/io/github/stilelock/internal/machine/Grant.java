@@ -12,7 +12,10 @@ import java.util.Deque;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
-/** A granted lock and its lease: SPEC.md 13.11. Any thread may call the public methods. */
+/**
+ * A granted lock and its lease: SPEC.md 13.11. Only a step of the machine may call {@link #keep}
+ * and {@link #detach}. Any thread may call the other public methods.
+ */
 public final class Grant {
   /** The client counts on only so much of a lease, because its clock may be slow: SPEC.md 7.4. */
   private static final long COUNTED_PERCENT = 99;
