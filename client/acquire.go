@@ -53,7 +53,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	if result.Err == nil && ctx.Err() != nil {
 		return nil, c.giveBack(ctx, result.Grant)
 	}
-	c.awaitLogOfSearch(result.Err, key)
+	c.flushAfter(result.Err)
 	return lockOf(result.Grant), result.Err
 }
 

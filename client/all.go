@@ -69,7 +69,7 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Lock
 	if result.Err == nil && ctx.Err() != nil {
 		return nil, c.giveBack(ctx, result.Grants...)
 	}
-	c.awaitLogOfSearch(result.Err, keys...)
+	c.flushAfter(result.Err)
 	if result.Err != nil {
 		return nil, result.Err
 	}
@@ -143,6 +143,6 @@ func (ls *Locks) Release(ctx context.Context) error { return ls.release(ctx, fal
 func (ls *Locks) release(ctx context.Context, mayBeFast bool) error {
 	ls.cancel(ErrReleased)
 	err := ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseAll(call, ls.grants, mayBeFast) }).Err
-	ls.c.awaitLog(ls.keys...)
+	ls.c.flushAfter(err)
 	return err
 }

@@ -119,7 +119,7 @@ func (c *Client) handle(effect machine.Effect) {
 	case machine.Notice:
 		e.Stop(ErrLeaseLost)
 	case machine.Log:
-		c.cfg.logQueue.Add(e.Level, e.Key, e.Text, e.Attrs...)
+		c.log(e)
 	case machine.Loss:
 		lockOf(e.Grant).report(Event{Kind: EventLoss, Err: e.Err}, e.Waiter)
 	case machine.Hold:

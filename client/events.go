@@ -71,7 +71,7 @@ func (c *Client) tell(ctx context.Context, e Event) {
 	defer func() {
 		reason := recover()
 		if reason != nil {
-			c.warn(slog.LevelError, e.Key, "stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason, "stack", string(debug.Stack()))
+			c.warn(slog.LevelError, "stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason, "stack", string(debug.Stack()))
 		}
 	}()
 	c.cfg.onEvent(ctx, e)

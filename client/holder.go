@@ -71,7 +71,7 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 			}
 			if err != nil {
 				if !warning.repeats(err) {
-					c.warn(slog.LevelWarn, key, "stile: cannot watch, will try again", "key", key, "reason", err)
+					c.warn(slog.LevelWarn, "stile: cannot watch, will try again", "key", key, "reason", err)
 				}
 				c.pause(ctx, min(leadPauseMin<<min(failures, 5), machine.ReconnectEvery))
 				failures++
@@ -114,7 +114,7 @@ func (c *Client) who(ctx context.Context, key string, after uint64, wait time.Du
 		return nil, false, notDone("holder", key, err)
 	}
 	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Who(call, key, after, wait, 0) })
-	c.awaitLogOfSearch(result.Err, key)
+	c.flushAfter(result.Err)
 	e, failed := errors.AsType[*Error](result.Err)
 	if failed {
 		e.Op = "holder"

@@ -25,11 +25,7 @@ func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
 	if err != nil {
 		return err
 	}
-	err = l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Keep(call, &l.grant, lease) }).Err
-	if err == nil { // an error may report the loss, which waits for no log
-		l.c.awaitLog(l.Key())
-	}
-	return err
+	return l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Keep(call, &l.grant, lease) }).Err
 }
 
 // checkKeep returns the error of a keep that must not be sent. g may be nil.

@@ -67,7 +67,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		}
 		pause = min(pause, longest)
 		if !began.IsZero() || !warning.repeats(err) {
-			c.warn(slog.LevelWarn, key, "stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
+			c.warn(slog.LevelWarn, "stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
 		}
 		c.pause(ctx, pause)
 	}

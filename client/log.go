@@ -2,28 +2,36 @@ package client
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"slices"
 
 	"github.com/stile-lock/stile/client/internal/machine"
 )
 
-// warn logs a warning of a call for key, and waits for the handler as [Logger] says.
-func (c *Client) warn(level slog.Level, key, text string, attrs ...any) {
-	c.step(func(m *machine.Machine) { m.Warn(machine.Log{Level: level, Key: key, Text: text, Attrs: attrs}) })
-	c.awaitLog(key)
+// warn writes a warning in the goroutine of the call that has caused it (SPEC.md 13.34).
+func (c *Client) warn(level slog.Level, text string, attrs ...any) {
+	isAdmitted := c.driver.Lock().CountWarning(level, text)
+	c.driver.Unlock()
+	if isAdmitted {
+		c.cfg.logQueue.WriteNow(level, text, attrs...)
+	}
 }
 
-// awaitLog ends a call for keys, so that its caller finds its warnings in the log (SPEC.md 13.34).
-func (c *Client) awaitLog(keys ...string) { c.cfg.logQueue.Wait(keys...) }
-
-// awaitLogOfSearch is awaitLog for a call that has looked for a server. If it has found none, the warnings about the
-// connections are its own too. They have no key.
-func (c *Client) awaitLogOfSearch(err error, keys ...string) {
-	if err != nil && isUnserved(err) {
-		keys = append(slices.Clip(keys), "")
+// log leaves a line of the machine to its caller, or else to the queue. The machine is locked.
+func (c *Client) log(line machine.Log) {
+	if line.Waiter == nil {
+		c.cfg.logQueue.Add(line.Level, line.Text, line.Attrs...)
+		return
 	}
-	c.awaitLog(keys...)
+	c.driver.Later(line.Waiter, func() { c.cfg.logQueue.WriteNow(line.Level, line.Text, line.Attrs...) })
+}
+
+// flushAfter waits for the lines that explain an outage or a lost lock. The program may exit next, and Go has no
+// hook for that.
+func (c *Client) flushAfter(err error) {
+	if err != nil && (isUnserved(err) || errors.Is(err, ErrNotHeld) || errors.Is(err, ErrLeaseLost)) {
+		c.cfg.logQueue.Flush(context.Background())
+	}
 }
 
 // defaultLog passes warnings and errors to slog.Default. It looks that logger up

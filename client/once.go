@@ -160,7 +160,7 @@ func (o *once) checkClock(record OnceResult, lease time.Duration) {
 	if offset < 0 {
 		text += ", unless the servers were away for so long"
 	}
-	o.c.warn(slog.LevelWarn, o.key, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
+	o.c.warn(slog.LevelWarn, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
 }
 
 // checkPeriod warns of a record that outlasts any that this call's period gives. Both of its times
@@ -172,7 +172,7 @@ func (o *once) checkPeriod(record OnceResult, token uint64) {
 	}
 	quoted := strings.ReplaceAll(o.key, "'", `'\''`)
 	command := fmt.Sprintf("stile release --token %d -- '%s'", token, quoted)
-	o.c.warn(slog.LevelWarn, o.key, "stile: the job is skipped by the record of a longer period, or of another time zone. To end that record, run the command",
+	o.c.warn(slog.LevelWarn, "stile: the job is skipped by the record of a longer period, or of another time zone. To end that record, run the command",
 		"key", o.key, "until", record.Until, "token", token, "command", command)
 }
 

@@ -57,7 +57,7 @@ func (o *once) complete(l *Lock) error {
 			return o.notRecorded(err)
 		}
 		if cause == ErrReleased {
-			o.c.warn(slog.LevelWarn, o.key, "stile: the job ran, but that is not recorded: it has released its own lock", "key", o.key)
+			o.c.warn(slog.LevelWarn, "stile: the job ran, but that is not recorded: it has released its own lock", "key", o.key)
 		}
 		return err
 	}

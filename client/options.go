@@ -102,9 +102,9 @@ func Name(name string) Option {
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
 // nonce is ever logged.
 //
-// The handler runs in a goroutine of its own, so a handler that blocks holds up no lock. Up to 1,000
-// lines wait for it, and further ones are dropped and counted. A call waits up to a second for the
-// warnings about its key, and [Client.Close] waits for all lines.
+// A call writes its own warnings before it returns. All other lines are written by a goroutine of their own,
+// so a handler that blocks stops no renewal. Up to 1,000 lines wait for it, and further ones are dropped and
+// counted. [Client.Close] waits up to a second for them.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {

@@ -26,7 +26,7 @@ func (l *Lock) Release(ctx context.Context) error { return l.release(ctx, false)
 
 func (l *Lock) release(ctx context.Context, mayBeFast bool) error {
 	err := l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Release(call, &l.grant, mayBeFast) }).Err
-	l.c.awaitLog(l.Key())
+	l.c.flushAfter(err)
 	return err
 }
 
@@ -40,7 +40,7 @@ func (c *Client) Release(ctx context.Context, key string, token uint64) error {
 		return notDone("release", key, err)
 	}
 	err = c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseToken(call, key, token) }).Err
-	c.awaitLog(key)
+	c.flushAfter(err)
 	return err
 }
 

@@ -62,7 +62,6 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 	}
 	l := lockOf(result.Grant)
 	l.observe(ctx)
-	c.awaitLog(key)
 	return l, nil
 }
 
@@ -117,6 +116,5 @@ func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time
 	if l != nil && isNew {
 		l.observe(ctx)
 	}
-	c.awaitLog(key)
 	return l, result.Err
 }

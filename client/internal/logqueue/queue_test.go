@@ -49,7 +49,7 @@ func TestLinesKeepTheirOrderAndTheDroppedOnesAreCountedInTheirPlace(t *testing.T
 		began := time.Now()
 		var want []string
 		for i := range Limit + 7 {
-			q.Add(slog.LevelInfo, "", "line", "i", i)
+			q.Add(slog.LevelInfo, "line", "i", i)
 			want = append(want, fmt.Sprint("INFO line i=", i))
 		}
 		time.Sleep(Limit * time.Second * 3 / 4)
@@ -70,6 +70,7 @@ func TestLinesKeepTheirOrderAndTheDroppedOnesAreCountedInTheirPlace(t *testing.T
 func TestWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
+		defer time.Sleep(time.Hour)
 		defer close(free)
 		q := New(&handler{before: func(r slog.Record) {
 			time.Sleep(300 * time.Millisecond)
@@ -77,19 +78,16 @@ func TestWaits(t *testing.T) {
 				<-free
 			}
 		}})
-		q.Add(slog.LevelWarn, "a", "slow")
-		q.Add(slog.LevelWarn, "b", "blocks")
 		for _, wait := range []struct {
 			what string
-			f    func()
 			want time.Duration
 		}{
-			{"another key", func() { q.Wait("c") }, 0},
-			{"a slow line", func() { q.Wait("c", "a"); synctest.Wait() }, 300 * time.Millisecond},
-			{"a blocked line", func() { q.Wait("b") }, Patience},
-			{"a line that has blocked for long", func() { q.Flush(context.Background()) }, 0},
+			{"slow", 300 * time.Millisecond},
+			{"blocks", Patience},
+			{"behind a line that has blocked for long", 0},
 		} {
-			got := took(wait.f)
+			q.Warn(wait.what)
+			got := took(func() { q.Flush(context.Background()) })
 			if got != wait.want {
 				t.Errorf("the wait for %s took %v; want %v", wait.what, got, wait.want)
 			}

@@ -28,7 +28,7 @@ func (a *acquire) granted(r *request, ans *answer) {
 	g.setLease(ans.Lease, start)
 	g.enter(a.keyState)
 	if !a.IsInternal {
-		m.warnIfShortened(a.key, a.Lease, ans.Lease, a.began)
+		m.warnIfShortened(a.call, a.key, a.Lease, ans.Lease, a.began)
 	}
 
 	left := g.expires - m.now

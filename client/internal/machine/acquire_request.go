@@ -144,7 +144,7 @@ func (a *acquire) redirected(r *request, ans *answer) {
 		a.moveFrom(r) // a node that has handed over has handed over its queue too
 	}
 	to := string(ans.Addr)
-	target, err := a.m.pool.follow(r.conn, a.key, to)
+	target, err := a.m.pool.follow(r.conn, to)
 	if err != nil {
 		a.search.note(r.conn.endpoint, fmt.Sprintf("redirect to %s refused: %v", Shown(to), err))
 	} else {

@@ -73,6 +73,7 @@ type delegate struct {
 // delegate returns the inner call. When that has finished, then must finish call, or delegate it again.
 func (m *Machine) delegate(call *Call, then func(inner *Call)) *Call {
 	d := &delegate{m: m}
+	d.inner.Waiter = call.Waiter
 	d.inner.then = func() { then(&d.inner) }
 	call.operation = d
 	return &d.inner

@@ -263,7 +263,7 @@ func (d *delivery) notHeld() {
 
 // redirected goes on to where a redirect leads. It follows the first one at once.
 func (d *delivery) redirected(n *Conn, to string) {
-	target, err := d.m.pool.follow(n, d.key, to)
+	target, err := d.m.pool.follow(n, to)
 	if err == nil {
 		d.target = target
 		d.needsConn = d.needsConn || target.conn == nil

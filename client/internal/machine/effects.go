@@ -55,9 +55,10 @@ type (
 	// Log is a record for the logger.
 	Log struct {
 		Level slog.Level
-		Key   string // of the lock or the call that it concerns, or ""
 		Text  string
 		Attrs []any
+		// Waiter is that of the unfinished call whose caller writes the record (SPEC.md 13.34). It may be nil.
+		Waiter any
 	}
 )
 

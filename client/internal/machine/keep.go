@@ -265,7 +265,7 @@ func (k *keep) answered(r *request, ans *answer) {
 		k.confirmed(r, ans)
 	case ans.Op == protocol.OpMoved:
 		k.failed.add(r.conn)
-		target, err := m.pool.follow(r.conn, g.key, string(ans.Addr))
+		target, err := m.pool.follow(r.conn, string(ans.Addr))
 		if err == nil {
 			k.target = target
 		}
@@ -315,7 +315,7 @@ func (k *keep) extended(r *request, ans *answer) {
 		g.asked = k.lease
 	}
 	if k.setsAsked && !g.isClaim() {
-		k.m.warnIfShortened(g.key, k.lease, ans.Lease, r.sent)
+		k.m.warnIfShortened(k.call, g.key, k.lease, ans.Lease, r.sent)
 	}
 	if k.hasStray && k.lease == 0 {
 		g.keepCap = capped(ans.Lease, g.keepCap) // only the answer tells what such a copy asks for

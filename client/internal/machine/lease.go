@@ -75,7 +75,7 @@ func (g *Grant) check() {
 		g.end(g.withRefusal(ErrLeaseLost))
 	}
 	if g.state == grantHeld && m.now >= g.holdEnds() {
-		m.warn(g.key, "stile: lock lost: it has reached its MaxHold, and is not renewed any more", "key", g.key, "max_hold", g.maxHold)
+		m.warn("stile: lock lost: it has reached its MaxHold, and is not renewed any more", "key", g.key, "max_hold", g.maxHold)
 		g.revoke(fmt.Errorf("%w: the lock has reached its MaxHold of %v", ErrLeaseLost, g.maxHold))
 	}
 	if g.isResumed() {

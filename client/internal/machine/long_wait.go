@@ -78,5 +78,5 @@ func (m *Machine) WarnOfWait(key string, h *Holder) {
 	case h.By == m.settings.DefaultName: // another container may have the same host name and process id
 		text += "; the holder has the name of this process"
 	}
-	m.warn(key, "stile: still waiting", "key", key, "holder", text)
+	m.warn("stile: still waiting", "key", key, "holder", text)
 }

@@ -15,9 +15,9 @@ const (
 	retireAfter = 30 * time.Second
 )
 
-// follow returns the endpoint that a redirect for key on n names, and dials it if it is down. n becomes a spare.
+// follow returns the endpoint that a redirect on n names, and dials it if it is down. n becomes a spare.
 // A redirect that is refused counts as an answer that no active server is known (SPEC.md 13.9).
-func (p *pool) follow(n *Conn, key, to string) (*endpoint, error) {
+func (p *pool) follow(n *Conn, to string) (*endpoint, error) {
 	if n.state == connClosing {
 		return nil, ErrClosed
 	}
@@ -27,7 +27,7 @@ func (p *pool) follow(n *Conn, key, to string) (*endpoint, error) {
 	target, err := p.targetOf(n, to)
 	p.lastRedirect = redirect{sender: n.Address().Text, to: to, isSecure: n.isSecure, target: target, refusal: err}
 	if err != nil {
-		p.m.warn(key, "stile: redirect refused", "from", n.Address().Text, "to", to, "reason", err)
+		p.m.warn("stile: redirect refused", "from", n.Address().Text, "to", to, "reason", err)
 		return nil, err
 	}
 	if target.conn == nil {

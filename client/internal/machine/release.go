@@ -209,7 +209,7 @@ func (d *delivery) reportFailedRelease() {
 	}
 	switch {
 	case d.hasGoneOn && !g.isClaim():
-		m.warn(d.key, "stile: a fast release has failed", "key", d.key, "reason", m.errorOf(d.failure))
+		m.warn("stile: a fast release has failed", "key", d.key, "reason", m.errorOf(d.failure))
 		g.reportLoss(m.errorOf(d.failure), waiter)
 	case !d.isOwed && errors.Is(d.failure.Reason, ErrNotHeld):
 		g.reportLoss(m.errorOf(d.failure), waiter)

@@ -115,7 +115,7 @@ func (g *Grant) renewalFailed(failure *Failure) {
 		g.schedule()
 		return
 	}
-	m.warn(g.key, "stile: cannot renew the lease", "key", g.key, "reason", m.errorOf(failure))
+	m.warn("stile: cannot renew the lease", "key", g.key, "reason", m.errorOf(failure))
 	if g.keeping.forbidden != nil && reason == g.keeping.forbidden {
 		g.restFromRenewal(ReconnectEvery) // until an operator changes the account
 		return

@@ -50,7 +50,7 @@ func (m *Machine) AcquireAll(call *Call, keys []string, options *Options) {
 func (s *several) wake() { s.m.soon(&s.timer, s) }
 
 func (s *several) newCurrent() *Call {
-	s.current = &Call{then: s.wake}
+	s.current = &Call{Waiter: s.call.Waiter, then: s.wake}
 	return s.current
 }
 
@@ -106,6 +106,7 @@ func (s *several) sendTries(n *Conn) {
 	for i, key := range s.keys {
 		try := &s.tries[i]
 		try.then = wake
+		try.Waiter = s.call.Waiter
 		try.acquire = &acquires[i]
 		a := s.m.newAcquire(try, key, &s.options, nil)
 		a.several = s

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 )
@@ -10,7 +11,8 @@ const maxShortenedWarnings = 10
 
 // warnIfShortened logs that a server has granted less than the user asked for, as after a wrong unit (SPEC.md 13.33).
 // An answer tells only what is left of a lease, so all the time since began may be missing from it.
-func (m *Machine) warnIfShortened(key string, asked, granted time.Duration, began Time) {
+// call is nil if its caller has given up.
+func (m *Machine) warnIfShortened(call *Call, key string, asked, granted time.Duration, began Time) {
 	if granted+(m.now-began)+time.Millisecond >= counted(asked) {
 		return
 	}
@@ -18,6 +20,10 @@ func (m *Machine) warnIfShortened(key string, asked, granted time.Duration, bega
 		return
 	}
 	m.shortened = append(m.shortened, asked)
-	m.warn(key, "stile: the node has shortened the lease: check its unit, the node's max-lease and the account's limits",
-		"key", key, "asked", asked, "granted", granted)
+	const text = "stile: the node has shortened the lease: check its unit, the node's max-lease and the account's limits"
+	line := Log{Level: slog.LevelWarn, Text: text, Attrs: []any{"key", key, "asked", asked, "granted", granted}}
+	if call != nil {
+		line.Waiter = call.Waiter
+	}
+	m.emit(line)
 }

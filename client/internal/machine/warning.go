@@ -22,12 +22,12 @@ type similar struct {
 	timer timer // is set only while a count is owed
 }
 
-// Warn logs a warning about one lock or call. Its text must be a constant, which names the cause.
-func (m *Machine) Warn(warning Log) {
-	i := slices.IndexFunc(m.warnings, func(s *similar) bool { return s.text == warning.Text })
+// CountWarning reports whether to log a warning about one lock or call. Its text must be a constant, which names the cause.
+func (m *Machine) CountWarning(level slog.Level, text string) bool {
+	i := slices.IndexFunc(m.warnings, func(s *similar) bool { return s.text == text })
 	if i < 0 {
 		i = len(m.warnings)
-		m.warnings = append(m.warnings, &similar{m: m, level: warning.Level, text: warning.Text})
+		m.warnings = append(m.warnings, &similar{m: m, level: level, text: text})
 	}
 	s := m.warnings[i]
 	if m.now >= s.endAt {
@@ -36,15 +36,16 @@ func (m *Machine) Warn(warning Log) {
 		s.endAt = m.now + similarFor
 	}
 	s.count++
-	if s.count <= maxSimilar {
-		m.emit(warning)
-		return
+	if s.count > maxSimilar {
+		m.timers.set(&s.timer, s, s.endAt)
 	}
-	m.timers.set(&s.timer, s, s.endAt)
+	return s.count <= maxSimilar
 }
 
-func (m *Machine) warn(key, text string, attrs ...any) {
-	m.Warn(Log{Level: slog.LevelWarn, Key: key, Text: text, Attrs: attrs})
+func (m *Machine) warn(text string, attrs ...any) {
+	if m.CountWarning(slog.LevelWarn, text) {
+		m.log(slog.LevelWarn, text, attrs...)
+	}
 }
 
 // LogCounts logs at once how many warnings were left out, because the program may exit next.
