@@ -6,15 +6,17 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use log::Level;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::queue::{Queue, Spawn, run_foreign};
 use crate::event::{Event, Hook};
 use crate::logging;
 
 const MAX_LINES: usize = 1000;
-/// How long the end of a client waits for both queues together.
+/// How long the end of a client, or the release of a lost lock, waits for both queues together.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// An outage can end thousands of locks at once, and each release waits.
+const MAX_WAITING_THREADS: usize = 16;
 
 /// Calls the logger on this thread.
 pub(crate) fn write(level: Level, text: &str) {
@@ -28,11 +30,14 @@ pub(crate) struct Reports {
     events: Arc<Queue>,
     lines: Arc<Queue>,
     dropped_lines: Arc<AtomicU64>,
+    waiting: Arc<Semaphore>,
 }
 
 impl Reports {
     pub fn new(hook: Option<Hook>) -> Self {
-        Self { hook, events: Queue::new(), lines: Queue::new(), dropped_lines: Arc::default() }
+        let (events, lines) = (Queue::new(), Queue::new());
+        let waiting = Arc::new(Semaphore::new(MAX_WAITING_THREADS));
+        Self { hook, events, lines, dropped_lines: Arc::default(), waiting }
     }
 
     /// The hook has a thread of its own, so that a blocked log holds up no event.
@@ -98,10 +103,12 @@ impl Reports {
         if self.events.pending() + self.lines.pending() == 0 {
             return;
         }
+        let permit = Arc::clone(&self.waiting).acquire_owned().await;
         let (reports, caller) = (self.clone(), thread::current().id());
         let (sender, drained) = oneshot::channel();
-        _ = thread::Builder::new().name("stile-close".into()).spawn(move || {
+        _ = thread::Builder::new().name("stile-wait".into()).spawn(move || {
             reports.drain(caller);
+            drop(permit);
             _ = sender.send(());
         });
         _ = drained.await;

@@ -324,8 +324,8 @@ impl Drop for Driver {
             }
         }
         self.wake_callers();
-        _ = shared.closed.set(());
         shared.reports.close();
+        _ = shared.closed.set(());
         if !is_finished {
             // The runtime has ended, so the process may exit next.
             shared.reports.drain(thread::current().id());

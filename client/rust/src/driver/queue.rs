@@ -34,7 +34,7 @@ struct State {
     pending: usize,
     thread: Option<ThreadId>,
     is_closed: bool,
-    /// `close`, the last drop and the end of a runtime all wait, but only one of them in vain.
+    /// After one wait in vain, nobody waits until the queue has caught up or closes.
     has_timed_out: bool,
 }
 
@@ -86,6 +86,7 @@ impl Queue {
             run_foreign(job);
             state = self.lock();
             state.pending -= 1;
+            state.has_timed_out &= state.pending > 0;
             self.changed.notify_all();
         }
     }
@@ -93,6 +94,7 @@ impl Queue {
     pub fn close(&self) {
         let Some(mut state) = self.own_state() else { return };
         state.is_closed = true;
+        state.has_timed_out = false;
         self.changed.notify_all();
     }
 

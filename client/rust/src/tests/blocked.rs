@@ -130,6 +130,36 @@ fn queue_outlasts_a_hang_and_a_panic_and_leaves_no_thread() {
 }
 
 #[test]
+fn queue_that_has_caught_up_is_waited_for_again() {
+    let queue = Queue::new();
+    queue.push(|| ());
+    queue.drain(thread::current().id(), Instant::now());
+    thread::scope(|scope| {
+        scope.spawn(|| queue.serve());
+        while queue.pending() > 0 {
+            thread::yield_now();
+        }
+        queue.push(|| thread::sleep(ms(100)));
+        queue.drain(thread::current().id(), Instant::now() + HOUR);
+        queue.close();
+        assert_eq!(queue.pending(), 0);
+    });
+}
+
+#[test]
+fn closing_waits_although_a_release_has_waited_in_vain() {
+    let queue = Queue::new();
+    queue.push(|| thread::sleep(ms(100)));
+    queue.drain(thread::current().id(), Instant::now());
+    queue.close();
+    thread::scope(|scope| {
+        scope.spawn(|| queue.serve());
+        queue.drain(thread::current().id(), Instant::now() + HOUR);
+        assert_eq!(queue.pending(), 0);
+    });
+}
+
+#[test]
 fn job_does_not_wait_for_its_own_queue() {
     let queue = Queue::new();
     let own = Arc::clone(&queue);

@@ -43,6 +43,9 @@ impl log::Log for Logger {
         if line.contains("stalls") {
             thread::sleep(STALL);
         }
+        if line.contains("lags") {
+            thread::sleep(SHORT * 2);
+        }
         assert!(!line.contains("panics"), "on purpose");
         LINES.lock().unwrap().push(line);
     }
@@ -127,6 +130,37 @@ async fn warn_beside_driver(builder: Builder) -> Result<()> {
     Ok(())
 }
 
+fn assert_loss_is_reported(key: &str) {
+    let lines = LINES.lock().unwrap();
+    for report in [format!("lock {key:?}: lost"), format!("event of {key}")] {
+        assert!(lines.iter().any(|line| line.contains(&report)), "{report}: {lines:?}");
+    }
+}
+
+async fn release_lost_locks(builder: Builder) -> Result<()> {
+    let builder = builder.max_hold(SHORT * 4).on_event(|event| {
+        if event.kind == EventKind::Loss {
+            log::warn!("event of {}", event.key.as_deref().unwrap());
+        }
+    });
+    let locks = builder.clone().connect().await?;
+    let lock = locks.acquire("lags/one").await?;
+    lock.lost().await;
+    lock.release().await.unwrap_err();
+    assert_loss_is_reported("lags/one");
+
+    let all = locks.acquire_all(["lags/all"]).await?;
+    all.lost().await;
+    all.release().await.unwrap_err();
+    assert_loss_is_reported("lags/all");
+
+    let ignore_loss = |lock: &Lock| Result::<_>::Ok(lock.blocking_sleep(HOUR));
+    let locks = builder.connect_blocking()?;
+    locks.acquire("lags/block").run(ignore_loss).unwrap_err();
+    assert_loss_is_reported("lags/block");
+    Ok(())
+}
+
 fn await_threads(expected: &[&str]) {
     let began = Instant::now();
     loop {
@@ -170,6 +204,7 @@ fn program() -> Result<()> {
         "caller" => warn_as_caller(builder),
         "lost" => lose_lock_during_warning(builder),
         "queued" => Runtime::new().unwrap().block_on(warn_beside_driver(builder)),
+        "release" => Runtime::new().unwrap().block_on(release_lost_locks(builder)),
         "threads" => count_threads(builder),
         form => {
             Runtime::new().unwrap().block_on(lose_locks(builder.dedicated_thread(form == "thread")))
@@ -185,6 +220,11 @@ fn logger_and_hook_that_hang_hold_up_neither_a_loss_nor_the_close() {
 #[test]
 fn caller_writes_its_warnings_if_another_thread_renews() {
     run_programs(&["leader", "caller", "lost", "queued"]);
+}
+
+#[test]
+fn release_of_a_lost_lock_waits_for_its_event_and_its_warning() {
+    run_programs(&["release"]);
 }
 
 #[test]
