@@ -226,13 +226,43 @@ class BlockedLogTest extends WithServer {
 
   @Test
   void shortProgramPrintsItsLastLine() throws Exception {
+    assertThat(outputOf(Program.class))
+        .contains("2 similar warnings were left out: the onEvent hook failed");
+  }
+
+  /** Stops its work by an exit, when the hook hears of the loss. */
+  static final class ExitsAtLoss {
+    public static void main(String[] addresses) throws Exception {
+      var exiting = new CompletableFuture<Void>();
+      StileBuilder builder = Stile.builder(addresses[0]).retryFor(Duration.ofHours(1));
+      builder.logger(new OnWarning(warning -> {}));
+      builder.onEvent(
+          event -> {
+            if (event.kind() == StileEvent.Kind.LOSS) {
+              System.out.println("exits");
+              exiting.complete(null);
+              System.exit(0);
+            }
+          });
+      builder.connect().acquire("door", LockOptions.defaults().withMaxHold(Duration.ofSeconds(1)));
+      exiting.join();
+      Thread.sleep(900);
+      System.out.println("still works");
+    }
+  }
+
+  @Test
+  void exitDoesNotWaitForTheHookThatHasCalledIt() throws Exception {
+    assertThat(outputOf(ExitsAtLoss.class)).contains("exits").doesNotContain("still works");
+  }
+
+  private String outputOf(Class<?> main) throws Exception {
     var command = new ArrayList<String>();
     command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
     command.addAll(
         List.of("-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path")));
-    command.addAll(List.of(Program.class.getName(), node.addresses()));
+    command.addAll(List.of(main.getName(), node.addresses()));
     Process program = new ProcessBuilder(command).redirectErrorStream(true).start();
-    assertThat(new String(program.getInputStream().readAllBytes(), UTF_8))
-        .contains("2 similar warnings were left out: the onEvent hook failed");
+    return new String(program.getInputStream().readAllBytes(), UTF_8);
   }
 }

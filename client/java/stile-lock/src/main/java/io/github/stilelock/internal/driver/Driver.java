@@ -68,7 +68,7 @@ public final class Driver {
           (task, closedPool) -> task.run());
   private final Log log;
   private final List<Queue> queues;
-  private final Thread exitHook = daemon("stile-log-exit", this::awaitQueues);
+  private final Thread exitHook;
   private final Selector selector;
   private volatile boolean idle;
   private volatile boolean connected;
@@ -85,6 +85,8 @@ public final class Driver {
       throws IOException {
     this.log = log;
     this.queues = events == null ? List.of(log.queue) : List.of(events, log.queue);
+    // The exit waits for no event, since a hook may call System.exit to stop the work at a loss.
+    this.exitHook = daemon("stile-log-exit", () -> awaitQueues(List.of(log.queue)));
     this.selector = Selector.open();
     this.sockets = new Sockets(this, dialer, selector);
     String prefix = settings.isTied() ? randomTie() : randomNoncePrefix();
@@ -286,13 +288,13 @@ public final class Driver {
           machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
         });
     closingEnded.join();
-    awaitQueues();
+    awaitQueues(queues);
   }
 
   /** The log comes last, because a hook that throws adds lines and counts to it. */
-  private void awaitQueues() {
+  private void awaitQueues(List<Queue> awaited) {
     long deadline = now() + CLOSE_WITHIN;
-    for (Queue queue : queues) {
+    for (Queue queue : awaited) {
       log.logCounts(NEVER);
       Futures.awaitUninterruptibly(queue.last, Duration.ofNanos(deadline - now()));
     }
