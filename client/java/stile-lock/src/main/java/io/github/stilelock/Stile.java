@@ -179,11 +179,17 @@ public final class Stile implements AutoCloseable {
 
   private StileLock handOut(
       Grant grant, String key, int share, boolean mayReleaseFast, long start) {
+    StileLock lock = newLock(grant, key, share, mayReleaseFast, start);
+    lock.writeWarning();
+    return lock;
+  }
+
+  private StileLock newLock(
+      Grant grant, String key, int share, boolean mayReleaseFast, long start) {
     var lock = new StileLock(driver, grant, key, share, mayReleaseFast && setup.fastRelease());
     if (hook != null) {
       lock.reportTo(hook, driver.now() - start);
     }
-    lock.writeWarning();
     return lock;
   }
 
@@ -247,7 +253,19 @@ public final class Stile implements AutoCloseable {
             future.completeExceptionally(error);
             return;
           }
-          StileLock lock = handOut(grant, key, options.share(), true, start);
+          StileLock lock = newLock(grant, key, options.share(), true, start);
+          String warning = grant.takeWarning();
+          if (warning != null) {
+            // The caller may give up while the log blocks.
+            future.whenCompleteAsync(
+                (taken, gaveUp) -> {
+                  if (taken != lock) {
+                    lock.startRelease();
+                  }
+                },
+                driver.workers());
+            driver.log().warn(warning);
+          }
           if (!future.complete(lock)) {
             lock.startRelease();
           }

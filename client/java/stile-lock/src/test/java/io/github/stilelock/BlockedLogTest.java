@@ -182,6 +182,23 @@ class BlockedLogTest extends WithServer {
   }
 
   @Test
+  void futureThatIsCancelledDuringABlockedWarningReleasesItsLock() throws Exception {
+    var warned = new CompletableFuture<String>();
+    Consumer<String> blocked =
+        warning -> {
+          warned.complete(warning);
+          unblocked.join();
+        };
+    try (Stile client = patient(Stile.builder(node.addresses()), blocked).connect()) {
+      var call = client.acquireAsync("door", days(2));
+      assertThat(warned.get()).contains("shortened");
+      call.cancel(false);
+      locks.acquire("door", DEFAULTS.withWait(Duration.ofSeconds(10))).release();
+      unblock();
+    }
+  }
+
+  @Test
   void threadsOfTheQueuesLiveAsLongAsTheirClient() {
     assertThat(queueThreads()).containsExactly("stile-log");
     locks.close();
