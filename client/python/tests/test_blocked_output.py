@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from test_direct import until
@@ -23,7 +24,6 @@ from test_hosts import ENVIRONMENT, run
 
 import stile_lock as stile
 from stile_lock._held import Keep
-from stile_lock._log import Log, lines
 from stile_lock._repeats import Repeats
 from stile_lock.testing import Server
 
@@ -48,6 +48,7 @@ class Output(logging.Handler):
         self.open.wait()
         self.before()
         record.request_id = request_id.get()
+        record.writer = threading.current_thread().name
         self.records.append(record)
 
     @property
@@ -55,8 +56,8 @@ class Output(logging.Handler):
         return [record.getMessage() for record in self.records]
 
 
-def background_threads() -> list[threading.Thread]:
-    return [thread for thread in threading.enumerate() if thread.name.startswith("stile_lock.")]
+def background_threads() -> set[threading.Thread]:
+    return {thread for thread in threading.enumerate() if thread.name.startswith("stile_lock.")}
 
 
 @pytest.fixture
@@ -64,13 +65,12 @@ def output(monkeypatch: pytest.MonkeyPatch) -> Iterator[Output]:
     monkeypatch.setattr("stile_lock._repeats.PERIOD", 600.0)
     monkeypatch.setattr("stile_lock._base.log", logger)
     monkeypatch.setattr("stile_lock._aio.RELEASE_WAIT", 60.0)  # a late answer would cause a warning of its own
-    handler = Output()
+    handler, earlier = Output(), background_threads()
     logger.addHandler(handler)
     yield handler
     handler.open.set()
-    lines.wait()
     logger.removeHandler(handler)
-    until(lambda: not background_threads())
+    until(lambda: background_threads() <= earlier)
 
 
 async def settle(result: Any) -> Any:
@@ -101,7 +101,7 @@ def test_only_the_caller_waits_for_its_warning(node: Server, output: Output) -> 
         assert "shortened the lease of 'long'" in output.messages[0]
 
 
-def test_a_task_awaits_its_warning_while_the_loop_runs(node: Server, output: Output) -> None:
+def test_a_task_writes_its_warning(node: Server, output: Output) -> None:
     async def fail(locks: stile.AsyncClient) -> list[str]:
         request_id.set("7")
         with contextlib.suppress(ZeroDivisionError):
@@ -112,18 +112,12 @@ def test_a_task_awaits_its_warning_while_the_loop_runs(node: Server, output: Out
 
     async def main() -> None:
         async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
-            output.open.clear()
-            task = asyncio.create_task(fail(locks))
-            assert await asyncio.to_thread(output.entered.wait, 60)
-            async with locks.lock("other"):
-                assert not task.done()
-            output.open.set()
-            (message,) = await task
+            (message,) = await asyncio.create_task(fail(locks))
             assert message.startswith("release failed after the block raised an error")
 
     asyncio.run(main())
     record = vars(output.records[0])
-    assert (record["request_id"], record["threadName"], record["funcName"]) == ("7", "MainThread", "_leave")
+    assert (record["request_id"], record["writer"], record["funcName"]) == ("7", "MainThread", "_leave")
 
 
 @pytest.mark.parametrize("kind", [stile.Client, stile.AsyncClient])
@@ -133,6 +127,7 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
         with contextlib.suppress(stile.NotGranted):
             results.append(await settle(call()))
         assert any(text in message for message in output.messages), text
+        assert {vars(record)["writer"] for record in output.records} == {"MainThread"}
 
     async def main() -> None:
         locks = kind(node.addresses, retry_for=60)
@@ -140,6 +135,8 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
         await check("shortened", lambda: results[0].keep(TOO_LONG + 1))
         await check("shortened", lambda: locks.acquire_all(["b", "c"], lease=TOO_LONG + 2))
         await check("shortened", lambda: locks.resume(*results[0].detach(), lease=TOO_LONG + 3))
+        await settle(locks.once("job", 86400, lambda lock: None))
+        await check("longer period", lambda: locks.once("job", 60, lambda lock: None))
         output.records.clear()
         limited = await settle(locks.acquire("d", max_hold=0.001))
         await settle(limited.lost.wait())
@@ -152,21 +149,56 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
         await check("failed for a wait", lambda: locks.acquire("e", wait=0))
         await check("failed for a hold", lambda: results[-1].release())
         locks._close()
+        for lock in filter(None, results):  # a closed client stays for its locks
+            with contextlib.suppress(stile.LeaseLost):
+                await settle(lock.release())
 
     results: list[stile.Lock] = []
     output.before = lambda: time.sleep(0.02)
     asyncio.run(main())
 
 
-def test_a_blocked_log_keeps_no_call_from_returning(
+def test_a_blocked_log_holds_up_no_event_and_no_closing(
     node: Server, output: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stile_lock._background.WAIT", 0.01)
     output.open.clear()
-    with stile.Client(node.addresses, retry_for=60) as locks, locks.lock("door", lease=TOO_LONG):
+    kinds: list[str] = []
+    with stile.Client(node.addresses, retry_for=60, on_event=lambda event: kinds.append(event.kind)) as locks:
+        lock = locks.acquire("door", max_hold=0.001)
         assert output.entered.wait(60)
-        until(lambda: lines.when_done(lambda: None) == 0)
+        until(lambda: "loss" in kinds)
+        with pytest.raises(stile.LeaseLost):
+            lock.release()
     assert not output.records
+
+
+@pytest.mark.parametrize("call", ["acquire", "acquire_all", "keep"])
+def test_the_warning_of_a_cancelled_call_is_logged(stile_node: str, output: Output, call: str) -> None:
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks:
+            lock = await locks.acquire("a")
+            calls: dict[str, Any] = {
+                "acquire": lambda: locks.acquire("b", lease=TOO_LONG),
+                "acquire_all": lambda: locks.acquire_all(["b"], lease=TOO_LONG),
+                "keep": lambda: lock.keep(TOO_LONG),
+            }
+            task = asyncio.create_task(calls[call]())
+            await asyncio.sleep(0)
+            until(lambda: bool(lock._driver.machine.shortened._warned))  # the task can't run meanwhile
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+
+    asyncio.run(main())
+    (message,) = output.messages
+    assert "shortened" in message
+
+
+def test_a_finalizer_in_the_thread_that_renews_queues_its_warning(stile_node: str, output: Output) -> None:
+    with stile.Client(stile_node, retry_for=60) as locks:
+        locks._drive().post(lambda machine, now: locks._log.tell(logging.WARNING, "line"))
+    assert vars(output.records[0])["writer"] == "stile_lock.log"
 
 
 def test_lines_keep_their_order_and_time_and_dropped_ones_are_counted(
@@ -175,6 +207,7 @@ def test_lines_keep_their_order_and_time_and_dropped_ones_are_counted(
     def flood(*_: object) -> None:
         for number in range(1500):
             driver.log.add(logging.INFO, "line %d", number)
+            output.entered.wait(60)
             driver.log.add(logging.DEBUG, "a line that is not logged takes no place")
         flooded.append(time.time())
 
@@ -187,7 +220,7 @@ def test_lines_keep_their_order_and_time_and_dropped_ones_are_counted(
         until(lambda: bool(flooded))
         output.open.set()
     *kept, warning = output.messages
-    assert 990 <= len(kept) <= 1000, "the other clients of the process share the queue"
+    assert len(kept) == 1001, "the handler has taken the first line"
     assert kept == [f"line {number}" for number in range(len(kept))]
     assert warning.startswith(f"{1500 - len(kept)} log lines were dropped")
     last = output.records[-2]
@@ -203,7 +236,7 @@ def test_a_handler_may_throw_or_call_the_client(
         locks.close()
 
     with stile.Client(stile_node, retry_for=60) as locks:
-        output.before = lambda: sys.exit("the handler fails")
+        output.before = mock.Mock(side_effect=OSError("the handler fails"))
         lock = locks.acquire("door", lease=TOO_LONG)
         assert "the handler fails" in capsys.readouterr().err
         output.before = release_and_close
@@ -231,29 +264,37 @@ def test_a_signal_handler_that_interrupts_logging_may_close(
     until(lambda: len(output.records) == 2)
 
 
-def test_a_child_logs_its_own_lines_only(output: Output, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_child_logs_its_own_lines_only(stile_node: str, output: Output, monkeypatch: pytest.MonkeyPatch) -> None:
     def child() -> None:
         output.open = threading.Event()
         output.open.set()
         output.entered = threading.Event()
-        Log(logger).tell(logging.WARNING, "child")
+        locks._drive().log.add(logging.WARNING, "child")
+        locks.close()
         assert output.messages == ["child"]
 
     monkeypatch.setattr("stile_lock._fork.WAIT", 0.01)
     output.open.clear()
-    for _ in range(2):
-        Log(logger).add(logging.WARNING, "parent")
-    assert output.entered.wait(60)
-    in_child(child)
+    with stile.Client(stile_node, retry_for=60) as locks:
+        for _ in range(2):
+            locks._log.add(logging.WARNING, "parent")
+        assert output.entered.wait(60)
+        in_child(child)
+        output.open.set()
 
 
-def test_a_caller_writes_its_line_if_no_thread_starts(output: Output, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> None:
-        raise RuntimeError("can't start new thread")
-
-    monkeypatch.setattr("stile_lock._background.start_thread_soon", refuse)
-    Log(logger).tell(logging.WARNING, "line")
-    assert output.messages == ["line"]
+@pytest.mark.parametrize("error", [None, RuntimeError], ids=["never runs", "cannot start"])
+def test_a_loss_needs_no_new_thread(stile_node: str, output: Output, error: type | None) -> None:
+    kinds: list[str] = []
+    with stile.Client(stile_node, retry_for=60, on_event=lambda event: kinds.append(event.kind)) as locks:
+        locks.holder("door")
+        with (
+            mock.patch("threading.Thread", side_effect=error),
+            mock.patch("_thread.start_new_thread", side_effect=error),
+        ):
+            lock = locks.acquire("door", max_hold=0.001)
+            until(lambda: "loss" in kinds and bool(output.records))
+        assert not lock.held
 
 
 def test_similar_warnings_are_counted() -> None:
@@ -333,33 +374,21 @@ assert all(lock.lost.wait(30) for lock in held)
 
 
 def test_a_blocked_log_does_not_hang_the_exit_hook(stile_node: str) -> None:
-    program = f"""
+    program = """
 import logging, sys, threading, stile_lock
 stile_lock._background.WAIT = 0.01
 logging.getLogger("stile_lock").addFilter(lambda record: threading.Event().wait())
-stile_lock.Client(sys.argv[1], retry_for=60).acquire("door", lease={TOO_LONG})
+stile_lock.Client(sys.argv[1], retry_for=60).acquire("door", max_hold=0.001).lost.wait()
 """
     run(program, stile_node)
 
 
-def test_under_gevent_blocking_calls_stop_no_renewal_and_leak_nothing(stile_node: str, tmp_path: Path) -> None:
+def test_under_gevent_blocking_calls_stop_no_renewal(stile_node: str, tmp_path: Path) -> None:
     os.mkfifo(secret := tmp_path / "secret")  # opening it blocks
     program = f"""
 {GEVENT}
-import logging, os, pathlib, sys, threading, time, stile_lock
-from stile_lock._log import Log
+import os, pathlib, sys, time, stile_lock
 from stile_lock._runtime import Waiter
-stile_lock._background.WAIT = 60
-logger, written = logging.getLogger("stile_lock"), []
-logger.addFilter(lambda record: time.sleep(0.001) or written.append(record))
-Log(logger).tell(logging.WARNING, "first")
-descriptors = len(os.listdir("/dev/fd"))
-for number in range(10):
-    Log(logger).tell(logging.WARNING, "line")
-    assert len(written) == number + 2
-    time.sleep(0.002)
-while len(os.listdir("/dev/fd")) > descriptors: time.sleep(0.01)
-
 reading = []
 def read():
     reading.append(True)
@@ -373,17 +402,42 @@ os._exit(0)
     run(program, stile_node)
 
 
+def test_under_gevent_a_closed_client_leaves_no_descriptor(stile_node: str) -> None:
+    program = f"""
+{GEVENT}
+import gc, logging, os, socket, ssl, sys, time, stile_lock
+gc.disable()
+logging.getLogger("stile_lock").addFilter(lambda record: time.sleep(0.001))
+silent = socket.create_server(("127.0.0.1", 0))
+time.sleep(0.001)
+descriptors = len(os.listdir("/dev/fd"))
+with stile_lock.Client(sys.argv[1], retry_for=60, on_event=lambda event: time.sleep(0.001)) as locks:
+    lock = locks.acquire("door", max_hold=0.001, lease=1)
+    assert lock.lost.wait(30)
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+with stile_lock.Client("127.0.0.1:%d" % silent.getsockname()[1], tls=tls, connect_timeout=600) as dialling:
+    peer, _ = silent.accept()
+    peer.recv(1)
+end = time.monotonic() + 30
+while len(os.listdir("/dev/fd")) > descriptors + 1:
+    assert time.monotonic() < end
+    time.sleep(0.01)
+"""
+    run(program, stile_node)
+
+
 def test_under_gevent_what_a_handler_starts_goes_on(stile_node: str) -> None:
     program = f"""
 {GEVENT}
-import gevent, logging, queue, threading, time, stile_lock
-from stile_lock._hubs import _greenlets
-from stile_lock._log import Log
-stile_lock._background.WAIT, stile_lock._hubs.EXIT_CHECKS = 60, 600
+import gevent, logging, queue, sys, threading, time, stile_lock
+locks = stile_lock.Client(sys.argv[1])
 logger, sent = logging.getLogger("stile_lock"), []
 def send():
-    while (message := records.get()) != "last":
-        sent.append(message)
+    while True:
+        sent.append(records.get())
+def poll():
+    while True:
+        time.sleep(0.001)
 def handle(record):
     global records
     if record.msg == "later":
@@ -392,14 +446,14 @@ def handle(record):
     if record.msg == "first":
         records = queue.Queue()
         threading.Thread(target=send, daemon=True).start()
+        gevent.spawn(poll)  # it runs at the exit
     records.put(record.msg)
 logger.addFilter(handle)
 end = time.monotonic() + 30
-for message in ["later", "first", "second", "last"]:
-    Log(logger).tell(logging.WARNING, message)
-    while _greenlets if message == "last" else message not in sent:
+for message in ["later", "first", "second"]:
+    locks._log.add(logging.WARNING, message)
+    while message not in sent:
         assert time.monotonic() < end, message
         time.sleep(0.01)
-Log(logger).tell(logging.WARNING, "first")  # its thread is alive at the exit
 """
     run(program, stile_node)

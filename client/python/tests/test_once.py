@@ -173,7 +173,6 @@ def warnings_of_a_skip(
     world.machine.begin(call, world.now)
     world.ends(call, 1)
     assert call.result.status == "skipped"
-    assert call.awaits_log == bool(world.logs)
     return [line for line in world.logs if "is off by" not in line]
 
 

@@ -439,7 +439,9 @@ class Acquire(Routed):
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
         if self.lease_ms and not self.is_internal:
-            grant.warned = self.machine.shortened.check(self.key, self.lease_ms, answer.lease_ms, now - self._began)
+            self.machine.shortened.check(
+                self.part_of or self, self.key, self.lease_ms, answer.lease_ms, now - self._began
+            )
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
                 grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
@@ -649,8 +651,6 @@ class Acquire(Routed):
         return cancel
 
     def _finish(self, error: Exception | None, now: float) -> None:
-        if self.grant and self.grant.warned:
-            (self.part_of or self).warned = True
         self.end(error)
         self._leave_line(now)
 

@@ -15,7 +15,6 @@ from types import TracebackType
 from typing import Any, Literal, NoReturn, ParamSpec, Self, TypeVar, cast, overload
 
 from . import _template as template
-from ._background import BackgroundQueue
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
@@ -41,8 +40,7 @@ from ._cancels import Cancellable
 from ._current import current, holding
 from ._driver import CLOSE_BACKSTOP, Driver
 from ._ear import ask
-from ._errors import Closed, NotGranted, StileError, for_caller
-from ._events import Hook
+from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
@@ -50,7 +48,6 @@ from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._job import Job
 from ._loan import Acquiring, Releasing
-from ._log import lines, unawaited
 from ._loss import Loss
 from ._once import OnceResult
 from ._resume import Resume
@@ -90,42 +87,26 @@ async def settle(result: object) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
-async def wait_for_queue(queue: BackgroundQueue) -> None:
-    """Is BackgroundQueue.wait for a task."""
+async def wait_for_reports(driver: Driver) -> None:
+    """Is Driver.wait_for_reports for a task."""
     waiter = TaskWaiter()
-    if within := queue.when_done(waiter):
+    if within := driver.when_reported(waiter):
         await waiter.wait(within)
-
-
-async def wait_for_own_lines() -> None:
-    """Waits for the lines that this task has logged, so that they are in the log when its call returns."""
-    if unawaited.get():
-        unawaited.set(False)
-        await wait_for_queue(lines)
-
-
-async def report_failure(hook: Hook, key: str | bytes, began: float, error: BaseException) -> None:
-    hook.failed(key, began, error)
-    if isinstance(error, Exception):  # a cancellation does not wait, and a coroutine that is being closed can't
-        await wait_for_own_lines()
 
 
 async def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
     """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = TaskWaiter()
-    call.notify = waiter
+    call.notify, call.warnings = waiter, []
     try:
         driver.post(lambda machine, now: machine.begin(call, now))
         if not await waiter.wait(within):
             raise stalled(within or 0)
-        if call.awaits_log:
-            await wait_for_queue(lines)
+        driver.log.tell_warnings(call)
         if not call.error:
-            outcome = result()
-            await wait_for_own_lines()
-            return outcome
+            return result()
     except BaseException:  # or a cancellation
-        driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
+        driver.post(lambda machine, now: call.abandon(now))
         raise
     raise for_caller(call.error)
 
@@ -174,11 +155,9 @@ class AsyncHold(BaseHold):
             self._go_on(attempt)
             if self._waits_despite(error):
                 await self._wait_for(attempt, within)
-            for queue in self._queues_after(error):
-                await wait_for_queue(queue)
+            if isinstance(error, LeaseLost):  # a test may look for the event and the warning next
+                await wait_for_reports(self._driver)
             raise
-        if unawaited.get():  # every release passes here, so the rare case alone pays for a coroutine
-            await wait_for_own_lines()
 
     def _wait_for(self, attempt: Releasing, within: float | None) -> Awaitable[bool]:
         waiter = TaskWaiter()
@@ -224,7 +203,6 @@ class AsyncHold(BaseHold):
         except StileError as lost:
             if not only_ours:
                 self._driver.log.tell(logging.WARNING, "release failed after the block raised an error: %s", lost)
-                await wait_for_own_lines()
         if loss:
             raise for_caller(loss) from error
 
@@ -242,9 +220,12 @@ class AsyncLock(AsyncHold, BaseLock):
     async def _keep(self, keep: Keep, last: bool = False) -> None:
         waiter = TaskWaiter()
         self._begin_keep(keep, last, waiter)
-        await waiter.wait()
-        if keep.warned:
-            await wait_for_queue(lines)
+        try:
+            await waiter.wait()
+        except BaseException:
+            self._driver.post(lambda machine, now: keep.caller_left())
+            raise
+        self._driver.log.tell_warnings(keep)
         if keep.error:
             raise for_caller(keep.error)
 
@@ -302,8 +283,6 @@ class AsyncClient(BaseClient):
     After a fork the child opens its own connections, and locks stay with the parent. Create a new client after a VM
     was restored from a snapshot (SPEC.md 9.8).
     """
-
-    _blocks_loop = False
 
     def lock(
         self,
@@ -458,19 +437,17 @@ class AsyncClient(BaseClient):
                 driver.join(attempt, waiter)
                 if not await waiter.wait(within):
                     raise stalled(within or 0)
-                if attempt.awaits_log:
-                    await wait_for_queue(lines)
+                if attempt.calls and attempt.calls[0].warnings:
+                    driver.log.tell_warnings(attempt.calls[0])
             lock = AsyncLock(self, driver, (attempt.result(),), (key,), loss)
             if hook:
                 lock._report(hook, began)
-                if unawaited.get():
-                    await wait_for_own_lines()
             return lock
         except BaseException as error:  # also a cancellation
             if not attempt.failed:
                 driver.post(attempt.give_up)
             if hook:
-                await report_failure(hook, key, began, error)
+                hook.failed(key, began, error)
             raise
 
     def _lock(
@@ -600,7 +577,7 @@ class AsyncClient(BaseClient):
             )
         except BaseException as error:
             if self._hook:
-                await report_failure(self._hook, named[call.key], began, error)
+                self._hook.failed(named[call.key], began, error)
             raise
 
     async def resume(
@@ -667,7 +644,6 @@ class AsyncClient(BaseClient):
             except Exception as error:
                 if not (self._closed and isinstance(error, StileError)):
                     report.failed(began, error)
-            await wait_for_own_lines()
             if self._closed:
                 return
             await self._pause(pauses.after(began))
@@ -719,7 +695,7 @@ class AsyncClient(BaseClient):
             )
         except BaseException as error:
             if self._hook:
-                await report_failure(self._hook, key, began, error)
+                self._hook.failed(key, began, error)
             raise
         if lock:
             lock._fast = False
@@ -730,7 +706,6 @@ class AsyncClient(BaseClient):
                         await lock._keep(last, last=True)
         else:
             self._not_run(key, began, call)
-        await wait_for_own_lines()
         return call.result
 
     async def close(self) -> None:
@@ -747,10 +722,8 @@ class AsyncClient(BaseClient):
             waiter = TaskWaiter()
             driver.when_closed(waiter)
             await waiter.wait(CLOSE_BACKSTOP)
-        if self._hook:
-            await wait_for_queue(self._hook.queue)
         self._log.repeats.report()
-        await wait_for_queue(lines)
+        await wait_for_reports(driver)
 
     async def __aenter__(self) -> Self:
         return self

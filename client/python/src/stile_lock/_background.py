@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
 import os
 import sys
 import threading
@@ -16,128 +17,97 @@ from collections import deque
 from collections.abc import Callable
 
 from . import _fork as fork
-from . import _hubs as hubs
 from ._interrupt import is_interrupt
-from ._runtime import Waiter, in_hub, monotonic
-from ._threads import in_own_thread, start_thread_soon
+from ._runtime import LONGEST_SLEEP, for_this_thread, monotonic
+from ._threads import destroy_hub, start_thread
 
-WAIT = 1.0  # how long a caller waits for a queue, and how long one task may block until no caller waits
+WAIT = 1.0  # how long closing waits for the queues
 
 
-class Task:
-    def __init__(self, function: Callable[[], object]) -> None:
-        self._function = function
-        self._context = contextvars.copy_context()
-        self.began: float | None = None
-        self.done = False
-        self.waiters: list[Callable[[], None]] = []
-
-    def run(self) -> None:
-        self.began = monotonic()
-        try:
-            self._context.run(self._function)
-        except BaseException as error:
-            if isinstance(error, KeyboardInterrupt) or is_interrupt(error):
-                raise
-            with contextlib.suppress(Exception):
-                traceback.print_exc()  # as logging does with the error of a handler
-
-    def end(self) -> None:
-        self.done = True
-        for notify in self.waiters:
-            with contextlib.suppress(RuntimeError):  # its event loop is closed
-                notify()
+def call_foreign(function: Callable[[], object], caught: type[BaseException] = Exception) -> None:
+    try:
+        function()
+    except caught as error:
+        if isinstance(error, KeyboardInterrupt) or is_interrupt(error):
+            raise
+        with contextlib.suppress(Exception):
+            traceback.print_exc()  # as logging does with the error of a handler
 
 
 class BackgroundQueue:
-    """Runs functions in their order, in a thread that exists only while there are any."""
+    """Runs functions in their order. Between start and stop it has a thread, and otherwise their callers run them."""
 
-    def __init__(self, name: str, what: str) -> None:
+    def __init__(self) -> None:
+        self.tasks: deque[Callable[[], object]] = deque()
+        self._began: float | None = None  # of the task that runs
+        self._pid = 0  # of the process in which the thread runs
+        self._stopped = False
+        self._wake: Callable[[], None] = lambda: None
+
+    def start(self, name: str, what: str) -> None:
         """name is that of the thread. what names the functions in the warning about a slow fork."""
-        self._name, self._what = name, what
-        self._reset()
-
-    def _reset(self) -> None:
-        self._tasks: deque[Task] = deque()  # the first one may be running
-        self._permit = [None]  # the thread that takes it runs the tasks
-        self._starting = False
         self._pid = os.getpid()
+        start_thread(functools.partial(self._run, what), name)
 
-    def _own_tasks(self) -> deque[Task]:
-        """A child process leaves the parent's tasks to the parent. uWSGI forks without Python's hooks."""
-        if self._pid != os.getpid():
-            self._reset()
-        return self._tasks
+    def stop(self) -> None:
+        if self._pid and not sys.is_finalizing():
+            self.put(self._end)
 
     def put(self, function: Callable[[], object]) -> None:
-        """Has the function called with the present context variables. It is safe in any thread, and does not wait."""
-        if sys.is_finalizing():  # no other thread runs any more
-            Task(function).run()
+        """Has the function called with the present context variables. It is safe in any thread."""
+        if self._pid != os.getpid() or sys.is_finalizing():
+            call_foreign(function)
             return
-        self._own_tasks().append(Task(function))
-        self._start()
+        self.tasks.append(functools.partial(contextvars.copy_context().run, function))
+        with contextlib.suppress(ValueError):  # gevent's hub is destroyed
+            self._wake()
+        if not self._pid:
+            self._run_rest()
 
-    def when_done(self, notify: Callable[[], None]) -> float:
-        """Has notify called after the present tasks. Returns how long the caller waits for that, which may be 0."""
-        if in_own_thread() or in_hub() or sys.is_finalizing():
-            return 0.0
-        tasks = self._own_tasks()
-        if tasks and not self._start():
-            self._run()
+    def patience(self) -> float:
+        """How long a wait for the present tasks may last. It is 0 without tasks, and once a task has taken WAIT."""
+        has_tasks, began = bool(self.tasks), self._began
+        if began is None:
+            return WAIT if has_tasks else 0.0
+        return max(0.0, began + WAIT - monotonic())
+
+    def then(self, notify: Callable[[], None]) -> None:
+        """Has notify called after the present tasks, or at once if they are blocked."""
+        if self.patience():
+            self.put(notify)
+        else:
+            notify()
+
+    def _run(self, what: str) -> None:
+        asleep = threading.Lock()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # it is awake
+                asleep.release()
+
         try:
-            first, last = tasks[0], tasks[-1]
-        except IndexError:
-            return 0.0
-        within = WAIT if first.began is None else first.began + WAIT - monotonic()
-        if within <= 0:
-            return 0.0
-        last.waiters.append(notify)
-        return 0.0 if last.done else within
-
-    def wait(self) -> None:
-        """Blocks until the present tasks are done, for WAIT at most."""
-        if not self._tasks:
-            return
-        waiter = Waiter()
-        if within := self.when_done(waiter.notify):
-            waiter.wait(within)
-
-    def _start(self) -> bool:
-        """Returns False if a thread is needed, and the process can start none."""
-        if self._starting or not self._permit:
-            return True
-        try:
-            self._starting = True
-            start_thread_soon(self._run, self._name)
-        except BaseException as error:
-            self._starting = False
-            if isinstance(error, RuntimeError):
-                return False
-            raise
-        return True
-
-    def _run(self) -> None:
-        self._starting = False
-        tasks, permit, pid = self._tasks, self._permit, self._pid
-        while tasks:  # a task that came just before the permit was returned has started no thread
-            try:
-                permit.pop()
-            except IndexError:
-                return
-            try:
-                while tasks:
-                    self._run_first(tasks, pid)
-            finally:
-                permit.append(None)
-
-    def _run_first(self, tasks: deque[Task], pid: int) -> None:
-        try:
-            with fork.not_during(self._what):
-                if pid == os.getpid():
-                    tasks[0].run()
-                if len(tasks) == 1:  # before the waiters go on: an exit during this step can abort the process
-                    hubs.destroy_if_unused()
-            if pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
-                threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
+            self._wake = for_this_thread(wake)
+            while not self._stopped:
+                if self._pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
+                    threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
+                if not self.tasks:
+                    asleep.acquire(True, LONGEST_SLEEP)
+                    continue
+                with fork.not_during(what):
+                    self._began = monotonic()
+                    if self._pid == os.getpid():
+                        call_foreign(self.tasks.popleft(), BaseException)
+                    self._began = None
         finally:
-            tasks.popleft().end()
+            self._pid = 0
+            self._run_rest()
+
+    def _end(self) -> None:
+        self._stopped = True
+        self._wake = lambda: None
+        destroy_hub(WAIT)  # a greenlet that the user's code has started may still send its alert
+
+    def _run_rest(self) -> None:
+        with contextlib.suppress(IndexError):  # another thread may take the last one
+            while True:
+                call_foreign(self.tasks.popleft())

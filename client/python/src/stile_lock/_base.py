@@ -19,7 +19,6 @@ from datetime import timedelta, tzinfo
 from typing import Any, NamedTuple, NoReturn, Self
 
 from . import _fork as fork
-from . import _hubs as hubs
 from . import _wire as wire
 from ._acquire import ANSWER_GRACE
 from ._address import parse_addresses
@@ -30,7 +29,7 @@ from ._errors import Closed, Forbidden, LeaseLost, NotGranted, StileError, Unsup
 from ._events import Event, Hook
 from ._held import DELIVER_FOR
 from ._interrupt import is_interrupt
-from ._log import Log, lines
+from ._log import Log
 from ._once import OnceCall
 from ._periods import NAMES, length_of, period_end
 from ._runtime import monotonic
@@ -237,8 +236,6 @@ def log_term(key: str | bytes, began: float | None, error: Exception, log: Log =
 
 
 class BaseClient:
-    _blocks_loop = True  # whether its calls block an event loop in which they are made
-
     def __init__(
         self,
         addresses: str | Iterable[str],
@@ -306,7 +303,7 @@ class BaseClient:
         if isinstance(secret, str):
             self._settings.read_secret()
         self._fast_release = fast_release
-        self._log = Log(log, self._blocks_loop)
+        self._log = Log(log)
         self._hook = None if on_event is None else Hook(on_event, self._log)
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
@@ -352,6 +349,8 @@ class BaseClient:
         weakref.finalize(self, driver.retire).atexit = False
         if self._driver or self._closed:  # by a finalizer or a signal handler in the meantime
             driver.retire()
+            if self._driver:
+                self._driver.serve_reports()
         else:
             self._driver = driver
 
@@ -360,7 +359,7 @@ class BaseClient:
         driver = self._driver
         if driver and driver.inherited:
             self._driver = None
-            self._log.repeats.clear()
+            self._log.forget_parent()
             driver.abandon()
 
     def _limit(self, max_hold: Seconds | None) -> float | None:
@@ -401,10 +400,8 @@ class BaseClient:
     def _close(self) -> None:
         if driver := self._stop():
             driver.close(wait=threading.get_ident() not in self._leaders)  # a leader would wait for itself
-        if self._hook:
-            self._hook.queue.wait()
-        self._log.repeats.report()
-        lines.wait()
+            self._log.repeats.report()
+            driver.wait_for_reports()
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(f"a {type(self).__name__} has connections and can't be pickled: make one in each process")
@@ -422,14 +419,14 @@ def _before_fork() -> None:
 
 
 def _warn_of_fork(step: str) -> None:
-    """The line is written after the fork, since no handler may begin before."""
+    """The slow step may be a log handler, so the line goes through the queue of any client that is open."""
     text = "the process forks during %s, which is slow: the child may be unable to connect"
-    _process_log.add(logging.WARNING, text, step)
+    logs = (client._log for client in list(_clients) if client._driver and not client._closed)
+    next(logs, _process_log).add(logging.WARNING, text, step)
 
 
 def _after_fork() -> None:
     fork.end_in_child()
-    hubs.forget_after_fork()
     _process_log.repeats.clear()
     for client in list(_clients):
         client._mutexes.clear()
@@ -447,13 +444,9 @@ def _at_exit() -> None:
     drivers = [driver for driver in list(_drivers) if not driver.inherited]
     for driver in drivers:
         driver.wind_down()
-    for driver in drivers:
-        if driver.machine.hook:
-            driver.machine.hook.queue.wait()
         driver.log.repeats.report()
-    _process_log.repeats.report()
-    lines.wait()
-    hubs.end_at_exit()
+    for driver in drivers:
+        driver.wait_for_reports()
 
 
 atexit.register(_at_exit)

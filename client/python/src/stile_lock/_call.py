@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from typing import Protocol
 
 from . import _wire as wire
 from ._conn import Owner
-from ._errors import Forbidden, NoActive, NoConnection, OverQuota, Refused, StileError
+from ._errors import Closed, Forbidden, OverQuota, Refused, StileError
 from ._pool import Pool
 from ._timers import NEVER, Timers
 
@@ -29,7 +30,7 @@ class Call(Owner):
 
     max_hold: float | None = None  # for the locks that the call gets (SPEC.md 13.28)
     waits_since = NEVER  # the start of a wait that is to be logged if it gets long (SPEC.md 13.27)
-    warned = False  # the machine has logged a warning about this call
+    warnings: list[tuple[str, tuple[object, ...]]] | None = None  # a list while a caller waits, which writes them
 
     def __init__(self, machine: CallHost, notify: Callable[[], None] | None) -> None:
         self.machine, self.notify = machine, notify
@@ -41,10 +42,21 @@ class Call(Owner):
         """Whether its caller still has to wait."""
         return not self.done
 
-    @property
-    def awaits_log(self) -> bool:
-        """Whether its caller waits for the log (SPEC.md 13.34). A warning may tell why a call has found no server."""
-        return self.warned or isinstance(self.error, (NoConnection, NoActive))
+    def warn(self, message: str, *values: object) -> None:
+        """Returns a warning with the call's result, or logs it if there is no caller (SPEC.md 13.34)."""
+        if self.warnings is None:
+            self.machine.log(logging.WARNING, message, *values)
+        else:
+            self.warnings.append((message, values))
+
+    def caller_left(self) -> None:
+        warnings, self.warnings = self.warnings, None
+        for message, values in warnings or ():
+            self.warn(message, *values)
+
+    def abandon(self, now: float) -> None:
+        self.caller_left()
+        self.give_up(Closed, "the caller gave up", now)
 
     def start(self, now: float) -> None:
         raise NotImplementedError

@@ -37,7 +37,7 @@ from ._base import (
 from ._call import Call, Pause
 from ._current import current, holding
 from ._driver import Driver
-from ._errors import Closed, NotGranted, StileError, for_caller
+from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
@@ -45,7 +45,6 @@ from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._job import Job
 from ._loan import Acquiring, Releasing
-from ._log import lines
 from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import Waiter, for_this_thread, monotonic
@@ -62,17 +61,16 @@ H = TypeVar("H", bound="Hold")
 def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
     """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = Waiter()
-    call.notify = waiter.notify
+    call.notify, call.warnings = waiter.notify, []
     try:
         driver.post(lambda machine, now: machine.begin(call, now))
         if not waiter.wait(within):
             raise stalled(within or 0)
-        if call.awaits_log:
-            lines.wait()
+        driver.log.tell_warnings(call)
         if not call.error:
             return result()
     except BaseException:  # or an interrupt
-        driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
+        driver.post(lambda machine, now: call.abandon(now))
         raise
     raise for_caller(call.error)
 
@@ -158,8 +156,8 @@ class Hold(BaseHold):
             self._go_on(attempt)
             if self._waits_despite(error):
                 self._wait_for(attempt, within)
-            for queue in self._queues_after(error):
-                queue.wait()
+            if isinstance(error, LeaseLost):  # a test may look for the event and the warning next
+                self._driver.wait_for_reports()
             raise
 
     def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
@@ -205,9 +203,12 @@ class Lock(Hold, BaseLock):
     def _keep(self, keep: Keep, last: bool = False) -> None:
         waiter = Waiter()
         self._begin_keep(keep, last, waiter.notify)
-        waiter.wait()
-        if keep.warned:
-            lines.wait()
+        try:
+            waiter.wait()
+        except BaseException:
+            self._driver.post(lambda machine, now: keep.caller_left())
+            raise
+        self._driver.log.tell_warnings(keep)
         if keep.error:
             raise for_caller(keep.error)
 
@@ -450,8 +451,8 @@ class Client(BaseClient):
                 driver.join(attempt, waiter.notify)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
-                if attempt.awaits_log:
-                    lines.wait()
+                if attempt.calls and attempt.calls[0].warnings:
+                    driver.log.tell_warnings(attempt.calls[0])
             lock = Lock(self, driver, (attempt.result(),), (key,), loss)
             if hook:
                 lock._report(hook, began)
@@ -792,7 +793,7 @@ class Client(BaseClient):
         process from exiting.
 
         The call waits up to 1 second for the releases under way, except in the hub of gevent or eventlet. It then
-        waits up to 1 second each for on_event and for the log.
+        waits up to 1 second for on_event and the log.
         """
         self._close()
 

@@ -38,6 +38,12 @@ class Dialler:
         self.secure = settings.tls is not None
         self.sockets: set[socket.socket] = set()  # until the driver takes them
         self._shared: dict[str, list[Then]] = {}
+        self._aborted = False
+
+    def abort(self) -> None:
+        self._aborted = True
+        for sock in list(self.sockets):
+            reset(sock)
 
     def prepare(self, endpoint: Target, attempt: int, now: float) -> None:
         """Gives the endpoint its IP addresses and the secret."""
@@ -110,6 +116,8 @@ class Dialler:
             sock = socket.socket(family, kind, protocol)
             self.sockets.add(sock)
         try:
+            if self._aborted:
+                raise ConnectionAbortedError
             sock.settimeout(limit)
             if bind:  # so that a proxy on this machine can't get the same port (SPEC.md 13.29)
                 sock.bind(("", 0))

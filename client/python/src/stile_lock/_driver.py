@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Callable
 
 from ._address import Address
+from ._background import BackgroundQueue
 from ._conn import Conn
 from ._dial import Dialler, clear_tls_error, explain, reset
 from ._endpoint import Endpoint
@@ -29,10 +30,10 @@ from ._lifeline_socket import LifelineSocket, LifelineSockets
 from ._loan import TERM, Attempt, Loan
 from ._log import Log
 from ._machine import Machine
-from ._runtime import LONGEST_SLEEP, in_hub, may_poll, monotonic
+from ._runtime import LONGEST_SLEEP, Waiter, in_hub, may_poll, monotonic, patched_gevent
 from ._settings import Settings, default_name
 from ._task_waiter import TaskWaiter, wake
-from ._threads import in_own_thread, start_thread
+from ._threads import destroy_hub, in_own_thread, start_thread
 from ._timers import NEVER
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
@@ -86,7 +87,7 @@ class Driver:
             connect_timeout=settings.connect_timeout,
         )
         self.machine.hook = hook
-        log.repeats.set_timer = self._report_repeats_at
+        self._lines, self._events = BackgroundQueue(), BackgroundQueue()  # a blocked log must hold up no event
         self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
         with contextlib.ExitStack() as undo:  # the process may have run out of descriptors or threads
             self._selector = undo.enter_context(selectors.DefaultSelector())
@@ -97,6 +98,11 @@ class Driver:
             self._lifeline_sockets: LifelineSockets | None = None
             if settings.free_after_exit_ms is not None:
                 self._start_lifelines(settings.free_after_exit_ms)
+            undo.callback(self._stop_queues)
+            self._lines.start("stile_lock.log", "a log handler")
+            if hook:
+                self._events.start("stile_lock.events", "on_event")
+            self.serve_reports()
             try:
                 start_thread(self._run, "stile_lock")
             except BaseException as error:
@@ -112,6 +118,30 @@ class Driver:
         machine.lifelines = Lifelines(machine, machine.tie_nonces(), delay_ms, self._lifeline_sockets.dial)
         for address in self._settings.addresses:
             machine.lifelines.use(address, True, monotonic())
+
+    def serve_reports(self) -> None:
+        """Gives the client's log and hook the queues of this driver."""
+        self.log.queue, self.log.must_queue = self._lines, self.needs_this_thread
+        self.log.repeats.set_timer = self._report_repeats_at
+        if self.machine.hook:
+            self.machine.hook.queue = self._events
+
+    def when_reported(self, notify: Callable[[], None]) -> float:
+        """Has notify called after the present events and lines. Returns how long to wait for that, which may be 0."""
+        within = max(self._events.patience(), self._lines.patience())
+        if not within or self.inherited or in_hub() or not self.may_await_close():
+            return 0.0
+        self._events.then(lambda: self._lines.then(lambda: self._notify(notify)))
+        return within
+
+    def wait_for_reports(self) -> None:
+        waiter = Waiter()
+        if within := self.when_reported(waiter.notify):
+            waiter.wait(within)
+
+    def _stop_queues(self) -> None:
+        self._events.stop()
+        self._lines.stop()
 
     def _report_repeats_at(self, when: float) -> None:
         if not (self._ended or self.inherited):
@@ -369,6 +399,10 @@ class Driver:
         self._waker.close()
         self._woken.close()
         self.log.repeats.report()
+        self._stop_queues()
+        if patched_gevent():  # the dials are greenlets, which end with this thread
+            self._dialler.abort()
+        destroy_hub(CLOSE_WITHIN)  # before the closers go on: an exit during this step can abort the process
         self._gone = True
         self._tell_closers()
 

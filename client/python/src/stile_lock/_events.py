@@ -38,7 +38,7 @@ class Event:
 class Hook:
     def __init__(self, on_event: Callable[[Event], object], log: Log) -> None:
         self._on_event, self._log = on_event, log
-        self.queue = BackgroundQueue("stile_lock.events", "on_event")
+        self.queue = BackgroundQueue()  # the driver sets its own
 
     def emit(self, event: Event) -> None:
         try:

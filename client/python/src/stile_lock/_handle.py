@@ -10,7 +10,6 @@ from collections.abc import Callable, Sequence
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from . import _wire as wire
-from ._background import BackgroundQueue
 from ._base import RELEASE_WAIT, BaseClient, Detached
 from ._driver import Driver
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
@@ -18,7 +17,6 @@ from ._events import Event, Hook, Tenure
 from ._held import Grant, Keep
 from ._interrupt import Guarded
 from ._loan import Releasing
-from ._log import lines
 from ._machine import Machine
 from ._reentry import Reentries, note, noted_lock
 from ._runtime import Waiter, monotonic
@@ -280,15 +278,6 @@ class BaseHold(Guarded):
             return False
         return not (self._driver.inherited or self._driver.needs_this_thread())
 
-    def _queues_after(self, error: BaseException) -> list[BackgroundQueue]:
-        """Returns the queues for which a failed release waits, because they have the reports of its lock's loss."""
-        if not isinstance(error, LeaseLost):
-            return []
-        queues = [hook.queue] if (hook := self._client._hook) else []
-        if any(grant.warned for grant in self._grants):
-            queues.append(lines)
-        return queues
-
     def _leave_behind(self, attempt: Releasing) -> None:
         """Leaves the release to the I/O thread, which logs its failure."""
         attempt.left = True
@@ -432,6 +421,7 @@ class BaseLock(BaseHold):
         self._driver.check_may_wait()
         if last and keep.op == b"K":  # a record needs no untie
             self._driver.untie(self._grant.key, self.token)
+        keep.warnings = []
         keep.notify, send = notify, self._grant.leave if last else self._grant.begin
         try:
             if last:

@@ -80,7 +80,6 @@ class Grant:
     on_lost: Callable[[], None] | None = None  # cleared after its one call
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     claim: Grant | None = None  # of a lock that was resumed (SPEC.md 13.22)
-    warned = False  # the machine has logged a warning about its lease or its max_hold
     renews = False
     leads = False  # a leader is notified before the lease ends
     dropped = False  # the handle was garbage-collected; set from any thread
@@ -168,7 +167,6 @@ class Grant:
         if self.held and now >= self._hold_until and self._hold_until <= self.expires:
             why = f"it was held for longer than its max_hold of {self._max_hold:g} s"
             self.machine.log(logging.WARNING, "lock %s is no longer renewed: %s", wire.show(self.key), why)
-            self.warned = True
             self.end(why)
         if self.held and now >= self.expires:
             if self.dropped:
@@ -653,7 +651,7 @@ class Keep(Call):
         if answer.op == self.op:
             if self.notify and not self.last:  # the user has called keep
                 elapsed = now - request.sent
-                self.warned = self.machine.shortened.check(self.grant.key, self.asked_ms, answer.lease_ms, elapsed)
+                self.machine.shortened.check(self, self.grant.key, self.asked_ms, answer.lease_ms, elapsed)
             self._kept(request, answer.lease_ms / 1000, now)
             return
         if request is not self._request:

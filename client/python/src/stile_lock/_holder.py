@@ -117,7 +117,6 @@ class Change(Script):
                     raise
                 if isinstance(error, Unsupported) not in warned:
                     warned.add(isinstance(error, Unsupported))
-                    self.warned = True
                     self.machine.log(logging.WARNING, "a watch is interrupted, and goes on: %s", error)
                 yield Pause(self.machine, pause, None)
                 pause = min(2 * pause, WATCH_PAUSE_MAX)

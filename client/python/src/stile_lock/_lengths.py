@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Callable
-
 from . import _wire as wire
+from ._call import Call
 
 MAX_WARNINGS = 10  # a program may compute another lease for each call
 
@@ -26,8 +24,7 @@ def is_shortened(asked_ms: int, granted_ms: int, elapsed: float) -> bool:
 class ShortenedLeases:
     """Warns once of each length that a user has asked for and a server has not granted."""
 
-    def __init__(self, log: Callable[..., None]) -> None:
-        self._log = log
+    def __init__(self) -> None:
         self._warned: set[int] = set()
 
     def needs_warning(self, asked_ms: int, granted_ms: int, elapsed: float) -> bool:
@@ -35,17 +32,14 @@ class ShortenedLeases:
             return False
         return asked_ms not in self._warned and len(self._warned) < MAX_WARNINGS
 
-    def check(self, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> bool:
-        """Returns whether it has warned."""
+    def check(self, call: Call, key: bytes, asked_ms: int, granted_ms: int, elapsed: float) -> None:
         if not self.needs_warning(asked_ms, granted_ms, elapsed):
-            return False
+            return
         self._warned.add(asked_ms)
-        self._log(
-            logging.WARNING,
+        call.warn(
             "the node has shortened the lease of %s from %s to %s: "
             "check its unit, the node's max-lease and the account's limits",
             wire.show(key),
             show_seconds(asked_ms / 1000),
             show_seconds(granted_ms / 1000),
         )
-        return True

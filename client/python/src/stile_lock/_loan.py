@@ -24,7 +24,7 @@ from ._acquire import Acquire, needs_of
 from ._call import Call
 from ._conn import Conn
 from ._dial import clear_tls_error
-from ._errors import Closed, for_caller
+from ._errors import for_caller
 from ._held import Delivery, Grant
 from ._interrupt import is_interrupt
 from ._machine import Machine
@@ -138,6 +138,7 @@ class Acquiring(Attempt):
         )
         call.max_hold = self.max_hold
         call.until_served = self.until_served
+        call.warnings = []
         if self.link:
             call.begin_on(self.link.conn, self.nonce)
         self.calls = (call,)
@@ -152,17 +153,13 @@ class Acquiring(Attempt):
         return grant
 
     @property
-    def awaits_log(self) -> bool:
-        return bool(self.calls) and self.calls[0].awaits_log
-
-    @property
     def failed(self) -> bool:
         return bool(self.calls) and self.calls[0].error is not None
 
     def give_up(self, machine: Machine, now: float) -> None:
         self.joined = True
         if self.calls:
-            self.calls[0].give_up(Closed, "the caller gave up", now)
+            self.calls[0].abandon(now)
         elif self.done and self.grant:
             self.grant.release(self.grant.delivery(), now)
 

@@ -76,7 +76,7 @@ class Machine:
         self.hurried: dict[bytes, list[Delivery]] = {}  # the fast releases of each key that have not ended
         self.keeps: dict[Keep, None] = {}
         self._long_waits = LongWaits(self)
-        self.shortened = ShortenedLeases(self.log)
+        self.shortened = ShortenedLeases()
 
         # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
         self._ready = False

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import math
 import re
 from collections.abc import Callable
@@ -162,9 +161,8 @@ class OnceCall(Script):
         longer = lease - (until - self._wall)
         if abs(longer) <= FAR_OFF or self._clocks_differ:
             return
-        self._clocks_differ = self.warned = True
-        self.machine.log(
-            logging.WARNING,
+        self._clocks_differ = True
+        self.warn(
             "once %s: the clock of this machine or of %s is off by %.0f s%s: check the time on both machines",
             wire.show(self._key),
             by,
@@ -182,9 +180,7 @@ class OnceCall(Script):
             return
         if record.until.timestamp() <= latest:
             return
-        self.warned = True
-        self.machine.log(
-            logging.WARNING,
+        self.warn(
             "once %s: the job is skipped by the record of a longer period, or of another time zone, until %s. "
             "To end that record, run: stile release --token %d -- '%s'",
             wire.show(self._key),

@@ -208,7 +208,7 @@ class Resume(Script):
         if self._token in self.machine.grants:
             raise NotHeld(f"{self._name}: this client has that lock already: detach it first")
         self._check_claim()
-        self.warned = self.machine.shortened.check(self._key, self._lease_ms, keep.lease_ms, self._now - keep.sent)
+        self.machine.shortened.check(self, self._key, self._lease_ms, keep.lease_ms, self._now - keep.sent)
         grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._share)
         grant.on_lost = self._on_lost
         if keep.copy_lost:  # with 0, that copy has asked for the lease in this answer (SPEC.md 13.11)

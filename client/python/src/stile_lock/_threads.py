@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import _thread
 import contextvars
-import functools
 import os
 import threading
 from collections.abc import Callable
 
 from . import _fork as fork
-from . import _hubs as hubs
 from ._runtime import native_id, patched_gevent
 
 _own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
@@ -31,19 +29,12 @@ def start_helper(run: Callable[[], None]) -> None:
     _thread.start_new_thread(_run_as_own, (run, native_id()))
 
 
-def start_thread_soon(run: Callable[[], None], name: str) -> None:
-    """Is start_thread without its wait. Unlike a helper, the thread leaves nothing in threading.enumerate()."""
-
-    def start() -> None:
-        try:
-            start_thread(run, name)
-        except RuntimeError:  # the process has too many threads
-            run()
-
-    if patched_gevent():
-        start_thread(functools.partial(hubs.run_thread, run), name)
-    else:
-        start_helper(start)
+def destroy_hub(within: float) -> None:
+    """Closes the descriptors of gevent's hub in a thread that ends. Its greenlets get that time to finish."""
+    if (gevent := patched_gevent()) and in_own_thread():
+        hub = gevent.get_hub()
+        hub.join(within)
+        hub.destroy()
 
 
 def _run_as_own(run: Callable[[], None], starter: int) -> None:

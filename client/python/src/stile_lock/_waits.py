@@ -68,5 +68,4 @@ class Inquiry(Owner):
             hint = "; the holder is this process"
         elif holding.name == default_name():  # containers may repeat a host's name and a process id
             hint = "; the holder has the name of this process"
-        (call.part_of or call).warned = True
         call.machine.log(logging.WARNING, "still waiting for %s: %s%s", wire.show(call.key), holding, hint)
