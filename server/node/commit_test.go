@@ -133,3 +133,20 @@ func TestGoodbyeWaitsForStandbys(t *testing.T) {
 		c.hear("E ? ? bad-request")
 	})
 }
+
+// The error that closes a connection is its last line, also while the session has yet to leave the queues (SPEC.md 6.5).
+func TestNoGrantFollowsTheGoodbye(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := clusterNode(t)
+		holder, closed, next := talkTo(t, n), talkTo(t, n), talkTo(t, n)
+		holder.say("A a 0 30")
+		closed.say("A a 0 30")
+		next.say("A a 0 30")
+		closed.say("A b 0 30\nwhat is this") // its session stays until the standbys have b
+		holder.say("R a 1")
+		n.Table().Committed(log.Pos())
+		closed.hear("A b 2 30")
+		closed.hear("E ? ? bad-request")
+		next.hear("A a 4 30")
+	})
+}

@@ -121,7 +121,12 @@ func (c *conn) patience(usual time.Duration) time.Duration {
 func (c *conn) refuse(op protocol.Op, key []byte, code protocol.Code, text string) {
 	c.n.counts.refused[code].Add(1)
 	c.audit(op, key, code)
-	c.out.close(protocol.AppendError(c.out.open(0), op, key, code, text), &c.toFlush)
+	buf := protocol.AppendError(c.out.open(0), op, key, code, text)
+	if op == 0 { // the caller closes the connection
+		c.out.closeLast(buf, &c.toFlush)
+		return
+	}
+	c.out.close(buf, &c.toFlush)
 }
 
 // deadline sets one for the exchange before the first line.

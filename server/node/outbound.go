@@ -67,6 +67,17 @@ func (o *outbound) open(pos uint64) []byte {
 // close reports false if the connection takes no answers any more: the line is dropped.
 func (o *outbound) close(buf []byte, t *toFlush) bool {
 	defer o.mu.Unlock()
+	return o.accept(buf, t)
+}
+
+// closeLast is close for the line that drops the connection. A later grant is undone (SPEC.md 6.5).
+func (o *outbound) closeLast(buf []byte, t *toFlush) {
+	defer o.mu.Unlock()
+	o.accept(buf, t)
+	o.closed = true
+}
+
+func (o *outbound) accept(buf []byte, t *toFlush) bool {
 	if o.closed {
 		return false
 	}
