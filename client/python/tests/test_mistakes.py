@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 import pytest
+from test_direct import until
 from world import World
 
 import stile_lock as stile
@@ -146,3 +147,16 @@ def test_the_failed_work_of_a_leader_is_logged_with_stack_and_cause(
     for text in failures():
         assert "in failing_work" in text
         assert "OSError: the disk is full" in text
+
+
+@pytest.mark.parametrize("drops_client", [False, True])
+def test_a_dropped_lock_is_reported_when_its_renewal_stops(
+    stile_node: str, caplog: pytest.LogCaptureFixture, drops_client: bool
+) -> None:
+    locks = stile.Client(stile_node, retry_for=60)
+    grant = locks.acquire("importer", lease=600)._grant
+    if drops_client:
+        del locks
+    else:
+        locks._drive().post(lambda machine, now: grant._on_timer(now))  # the time of its first renewal
+    until(lambda: "lock 'importer' was dropped without a release, so its renewal stops" in caplog.text)

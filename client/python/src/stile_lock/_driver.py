@@ -276,7 +276,7 @@ class Driver:
     def retire(self) -> None:
         """Closes in the background, after the client was garbage-collected."""
         if not self.inherited:
-            self.post(self._start_close)
+            self.post(self._close_dropped)
 
     def abandon(self) -> None:
         """Closes a child process's copies of the parent's sockets, without sending anything."""
@@ -501,6 +501,11 @@ class Driver:
         sock = self._sockets.pop(conn)
         self._selector.unregister(sock)
         reset(sock)
+
+    def _close_dropped(self, machine: Machine, now: float) -> None:
+        for grant in machine.grants.values():
+            grant.stop_if_dropped()
+        self._start_close(machine, now)
 
     def _start_close(self, machine: Machine, now: float) -> None:
         if not self._closing:

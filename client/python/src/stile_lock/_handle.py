@@ -319,6 +319,8 @@ class BaseHold(Guarded):
 
     def __del__(self) -> None:
         for grant in () if self._outers else self._grants:
+            if not self._released:
+                grant.forgotten = True
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:

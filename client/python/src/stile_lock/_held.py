@@ -83,6 +83,7 @@ class Grant:
     renews = False
     leads = False  # a leader is notified before the lease ends
     dropped = False  # the handle was garbage-collected; set from any thread
+    forgotten = False  # it is dropped, and no release of the handle is on its way to the machine
     in_block = False  # a block or a transaction will release it; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
@@ -156,11 +157,17 @@ class Grant:
             return
         if now >= self._notice():
             self.notify_lost()
-        if self.dropped:
-            self.renews = False
+        self.stop_if_dropped()
         if self.renews and not self.keeps:
             self.begin(Keep(self, self.asked_ms, None), now)
         self.watch()
+
+    def stop_if_dropped(self) -> None:
+        if self.renews and self.forgotten:
+            text = "lock %s was dropped without a release, so its renewal stops: keep a reference to it, or use `with`"
+            self.machine.log(logging.WARNING, text, wire.show(self.key))
+        if self.dropped:
+            self.renews = False
 
     def check(self, now: float) -> bool:
         """Ends an expired lease, and returns whether the lock is still held."""
