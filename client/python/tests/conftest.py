@@ -30,4 +30,4 @@ def stile_node(stile_test_server: Server) -> str:
 @pytest.fixture(autouse=True)
 def patient_callers(monkeypatch: pytest.MonkeyPatch) -> None:
     """A busy machine must not end the wait for the last log lines and events."""
-    monkeypatch.setattr("stile_lock._background.WAIT", 60.0)
+    monkeypatch.setattr("stile_lock._driver.queue.WAIT", 60.0)

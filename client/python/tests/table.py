@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from world import Server, World
 
-from stile_lock._conn import Conn
+from stile_lock._machine.conn import Conn
 
 
 @dataclass(eq=False)

@@ -7,7 +7,7 @@ from world import World
 
 import stile_lock as stile
 from stile_lock._base import log_term
-from stile_lock._holder import Change
+from stile_lock._machine.query import Change
 
 
 @pytest.mark.parametrize(("code", "kind"), [("forbidden", stile.Forbidden), ("over-quota", stile.OverQuota)])

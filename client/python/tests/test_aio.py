@@ -24,7 +24,7 @@ Run = Callable[[Callable[[stile.AsyncClient], Awaitable[Any]]], None]
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """A try that is given up after 200 ms may leave a grant for a moment, which would refuse the next try."""
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 60.0)
 
 
 @pytest.fixture(params=["asyncio", "uvloop"])

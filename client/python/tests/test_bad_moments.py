@@ -37,8 +37,8 @@ def test_a_signal_handler_closes_at_each_point_of_a_block(node: Server, monkeypa
                 sys.setprofile(None)
         until(lambda: driver._gone)
 
-    monkeypatch.setattr("stile_lock._loan.GRACE", 0.0001)
-    monkeypatch.setattr("stile_lock._held.RESEND", 0.005)
+    monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.0001)
+    monkeypatch.setattr("stile_lock._machine.grant.RESEND", 0.005)
     for number, limit in enumerate(limits("send", "prepare", "_read", "_expected", "_release")):
         close_at(limit, f"door/{number}")
         assert not node.is_held(f"door/{number}"), f"closed in {limit.hit}"
@@ -66,8 +66,8 @@ def test_closing_gives_up_on_a_thread_that_its_caller_blocks(node: Server, monke
         locks.close()  # like a signal handler, while Event.wait holds the mutex that Event.set needs
         return True
 
-    monkeypatch.setattr("stile_lock._driver.FLUSH_WITHIN", 0.01)
-    monkeypatch.setattr("stile_lock._driver.CLOSE_BACKSTOP", 40)
+    monkeypatch.setattr("stile_lock._driver.driver.FLUSH_WITHIN", 0.01)
+    monkeypatch.setattr("stile_lock._driver.driver.CLOSE_BACKSTOP", 40)
     locks = stile.Client(node.addresses, retry_for=60)
     with pytest.raises(stile.LeaseLost), locks.lock("door") as lock:
         monkeypatch.setattr(vars(lock.lost)["_cond"], "wait", wait_as_if_interrupted)

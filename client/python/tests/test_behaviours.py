@@ -186,12 +186,12 @@ def test_behaviour(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert case["case"] in PLAYS, "behaviours.json has a new case: add it to PLAYS"
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)  # a busy machine may take more than 200 ms
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 60.0)  # a busy machine may take more than 200 ms
     if case["case"] == "server-dies-in-block":
         monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 0.05)
         monkeypatch.setattr("stile_lock._aio.RELEASE_WAIT", 0.05)
     if case["case"] == "resume-twice":
-        monkeypatch.setattr("stile_lock._resume.CLAIM_WAIT_MS", 50)  # test_resume.py has the real time
+        monkeypatch.setattr("stile_lock._machine.resume.CLAIM_WAIT_MS", 50)  # test_resume.py has the real time
     stage = Stage(node, blocking, case, caplog)
 
     async def play() -> str:

@@ -23,8 +23,8 @@ from test_fork import EVENTLET, GEVENT, in_child
 from test_hosts import ENVIRONMENT, run
 
 import stile_lock as stile
-from stile_lock._held import Keep
-from stile_lock._repeats import Repeats
+from stile_lock._machine.grant import Keep
+from stile_lock._machine.warning import Repeats
 from stile_lock.testing import Server
 
 TOO_LONG = 300_000  # a lease that the node shortens, with a warning
@@ -62,7 +62,7 @@ def background_threads() -> set[threading.Thread]:
 
 @pytest.fixture
 def output(monkeypatch: pytest.MonkeyPatch) -> Iterator[Output]:
-    monkeypatch.setattr("stile_lock._repeats.PERIOD", 600.0)
+    monkeypatch.setattr("stile_lock._machine.warning.PERIOD", 600.0)
     monkeypatch.setattr("stile_lock._base.log", logger)
     monkeypatch.setattr("stile_lock._aio.RELEASE_WAIT", 60.0)  # a late answer would cause a warning of its own
     handler, earlier = Output(), background_threads()
@@ -153,7 +153,7 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
             with contextlib.suppress(stile.LeaseLost):
                 await settle(lock.release())
 
-    results: list[stile.Lock] = []
+    results: list[Any] = []
     output.before = lambda: time.sleep(0.02)
     asyncio.run(main())
 
@@ -161,7 +161,7 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
 def test_a_blocked_log_holds_up_no_event_and_no_closing(
     node: Server, output: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stile_lock._background.WAIT", 0.01)
+    monkeypatch.setattr("stile_lock._driver.queue.WAIT", 0.01)
     output.open.clear()
     kinds: list[str] = []
     with stile.Client(node.addresses, retry_for=60, on_event=lambda event: kinds.append(event.kind)) as locks:
@@ -253,7 +253,7 @@ def test_a_signal_handler_that_interrupts_logging_may_close(
         locks.acquire("door", lease=TOO_LONG).release()
         locks.close()
 
-    monkeypatch.setattr("stile_lock._background.WAIT", 0.01)
+    monkeypatch.setattr("stile_lock._driver.queue.WAIT", 0.01)
     locks = stile.Client(stile_node, retry_for=60)
     output.before = lambda: signal.raise_signal(signal.SIGUSR1)
     earlier = signal.signal(signal.SIGUSR1, on_signal)
@@ -273,7 +273,7 @@ def test_a_child_logs_its_own_lines_only(stile_node: str, output: Output, monkey
         locks.close()
         assert output.messages == ["child"]
 
-    monkeypatch.setattr("stile_lock._fork.WAIT", 0.01)
+    monkeypatch.setattr("stile_lock._driver.fork.WAIT", 0.01)
     output.open.clear()
     with stile.Client(stile_node, retry_for=60) as locks:
         for _ in range(2):
@@ -320,8 +320,8 @@ def test_one_cause_gives_ten_warnings_and_a_count(
 ) -> None:
     with stile.Client(stile_node, retry_for=60) as locks:
         if end == "timer":
-            monkeypatch.setattr("stile_lock._log.monotonic", lambda: 0.0)
-            monkeypatch.setattr("stile_lock._repeats.PERIOD", 0.001)
+            monkeypatch.setattr("stile_lock._driver.log.monotonic", lambda: 0.0)
+            monkeypatch.setattr("stile_lock._machine.warning.PERIOD", 0.001)
         held = [locks.acquire(f"door/{number}", max_hold=0.001) for number in range(30)]
         assert all(lock.lost.wait(60) for lock in held)
         if end == "close":
@@ -361,7 +361,7 @@ def test_a_short_program_prints_its_last_lines(stile_node: str, patch: str) -> N
     program = f"""
 {patch}
 import logging, os, sys, time, stile_lock
-stile_lock._background.WAIT, stile_lock._repeats.PERIOD = 60, 600
+stile_lock._driver.queue.WAIT, stile_lock._machine.warning.PERIOD = 60, 600
 logging.getLogger("stile_lock").addFilter(lambda record: time.sleep(0.005) or True)
 locks = stile_lock.Client(sys.argv[1], retry_for=60)
 held = [locks.acquire(f"{{os.getpid()}}/{{number}}", max_hold=0.001) for number in range(12)]
@@ -376,7 +376,7 @@ assert all(lock.lost.wait(30) for lock in held)
 def test_a_blocked_log_does_not_hang_the_exit_hook(stile_node: str) -> None:
     program = """
 import logging, sys, threading, stile_lock
-stile_lock._background.WAIT = 0.01
+stile_lock._driver.queue.WAIT = 0.01
 logging.getLogger("stile_lock").addFilter(lambda record: threading.Event().wait())
 stile_lock.Client(sys.argv[1], retry_for=60).acquire("door", max_hold=0.001).lost.wait()
 """
@@ -388,7 +388,7 @@ def test_under_gevent_blocking_calls_stop_no_renewal(stile_node: str, tmp_path: 
     program = f"""
 {GEVENT}
 import os, pathlib, sys, time, stile_lock
-from stile_lock._runtime import Waiter
+from stile_lock._driver.runtime import Waiter
 reading = []
 def read():
     reading.append(True)

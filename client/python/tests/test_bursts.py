@@ -13,7 +13,7 @@ import pytest
 from world import Server, World
 
 import stile_lock as stile
-from stile_lock._held import Grant
+from stile_lock._machine.grant import Grant
 
 SOURCE = str(Path(stile.__file__).parent)
 

@@ -28,7 +28,7 @@ T = TypeVar("T")
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """A try that is given up after 200 ms may leave a grant for a moment, which would refuse the next try."""
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 60.0)
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ from test_values import served
 from world import World
 
 import stile_lock as stile
-from stile_lock._held import Finish
+from stile_lock._machine.grant import Finish
 from stile_lock.testing import Server
 
 # In virtual time
@@ -228,7 +228,7 @@ def test_a_leader_that_stops_late_still_releases(node: Server, monkeypatch: pyte
         closer.join()
         seen.append((lock.held, node.is_held("door")))
 
-    monkeypatch.setattr("stile_lock._driver.RESIGN_WITHIN", 0.01)
+    monkeypatch.setattr("stile_lock._driver.driver.RESIGN_WITHIN", 0.01)
     seen: list[tuple[bool, bool]] = []
     locks = stile.Client(node.addresses, retry_for=60)
     locks.lead("door", work)

@@ -10,8 +10,8 @@ from table import Table
 from world import Server, World
 
 from stile_lock import _errors as errors
-from stile_lock import _route
-from stile_lock._acquire import Acquire
+from stile_lock._machine import route as _route
+from stile_lock._machine.acquire import Acquire
 
 
 def cluster(size: int) -> tuple[World, Table, Server]:

@@ -121,7 +121,7 @@ def test_a_client_that_gets_no_thread_leaves_no_descriptor(monkeypatch: pytest.M
     def refuse(*_: object) -> None:
         raise RuntimeError("can't start new thread")
 
-    monkeypatch.setattr("stile_lock._driver.start_thread", refuse)
+    monkeypatch.setattr("stile_lock._driver.driver.start_thread", refuse)
     before = descriptors()
     with pytest.raises(RuntimeError, match="new thread"):
         stile.Client("127.0.0.1:1")

@@ -21,9 +21,9 @@ from test_client import certificate, script
 from world import World
 
 import stile_lock as stile
-from stile_lock import _loan
-from stile_lock._conn import Conn
-from stile_lock._loan import Releasing
+from stile_lock._driver import loan as _loan
+from stile_lock._driver.loan import Releasing
+from stile_lock._machine.conn import Conn
 from stile_lock.testing import Server
 
 
@@ -43,9 +43,9 @@ def lent(locks: stile.Client | stile.AsyncClient) -> None:
 @pytest.fixture
 def by_machine(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     """The requests that the machine has sent or taken over. A loan lasts until there is a reason to end it."""
-    monkeypatch.setattr("stile_lock._driver.TERM", 60.0)
-    monkeypatch.setattr("stile_lock._loan.PATIENCE", 60.0)
-    monkeypatch.setattr("stile_lock._conn.PING_AFTER", 60.0)
+    monkeypatch.setattr("stile_lock._driver.driver.TERM", 60.0)
+    monkeypatch.setattr("stile_lock._driver.loan.PATIENCE", 60.0)
+    monkeypatch.setattr("stile_lock._machine.conn.PING_AFTER", 60.0)
     ops: list[bytes] = []
     send = Conn.send
 
@@ -162,8 +162,8 @@ def at_line(number: int, act: Callable[[], None]) -> Iterator[list[str]]:
 @pytest.mark.parametrize("handler", ["raises", "calls the client"])
 @pytest.mark.parametrize("fast", [False, True])
 def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, handler: str, fast: bool) -> None:
-    monkeypatch.setattr("stile_lock._loan.GRACE", 0.001)
-    monkeypatch.setattr("stile_lock._held.RESEND", 0.005)
+    monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.001)
+    monkeypatch.setattr("stile_lock._machine.grant.RESEND", 0.005)
     places = set()
 
     def act() -> None:
@@ -194,8 +194,8 @@ def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, 
 @pytest.mark.parametrize("direct", [True, False])
 def test_a_fast_release_does_not_wait(node: Server, monkeypatch: pytest.MonkeyPatch, direct: bool) -> None:
     monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 600.0)
-    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
-    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: direct)
+    monkeypatch.setattr("stile_lock._machine.grant.FAST_AGE", 60.0)
+    monkeypatch.setattr("stile_lock._driver.driver.may_poll", lambda: direct)
     with stile.Client(node.addresses, retry_for=60, fast_release=True) as locks:
         with locks.lock("door"), locks.lock_all(["gate", "hatch"]):
             node.process.send_signal(signal.SIGSTOP)
@@ -207,8 +207,8 @@ def test_a_fast_release_does_not_wait(node: Server, monkeypatch: pytest.MonkeyPa
 def test_a_fast_release_logs_a_loss(
     stile_test_server: Server, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, direct: bool
 ) -> None:
-    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
-    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: direct)
+    monkeypatch.setattr("stile_lock._machine.grant.FAST_AGE", 60.0)
+    monkeypatch.setattr("stile_lock._driver.driver.may_poll", lambda: direct)
     with stile.Client(stile_test_server.addresses, retry_for=60, fast_release=True) as locks:
         lock = locks.acquire("door")
         stile_test_server.break_lock("door")
@@ -243,7 +243,7 @@ def test_a_fast_release_waits_after_trouble(trouble: str) -> None:
 def test_a_process_that_exits_at_once_leaves_the_key_free(stile_node: str) -> None:
     program = """
 import asyncio, os, sys, stile_lock
-stile_lock._driver.may_poll = lambda: number % 4 < 2
+stile_lock._driver.driver.may_poll = lambda: number % 4 < 2
 
 def in_a_thread():
     locks = stile_lock.Client(sys.argv[1], retry_for=60, fast_release=True)

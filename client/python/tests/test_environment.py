@@ -15,8 +15,8 @@ from test_client import certificate
 from test_once import VECTORS
 
 import stile_lock as stile
-from stile_lock._address import parse_addresses
 from stile_lock._environment import parse_duration, read_environment
+from stile_lock._machine.address import parse_addresses
 from stile_lock.testing import Server
 
 

@@ -27,7 +27,9 @@ def told(events: list[stile.Event]) -> list[str]:
 
 
 def test_waits_and_holds(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)  # a late grant of "a" must not end the call for three
+    monkeypatch.setattr(
+        "stile_lock._machine.acquire.ANSWER_GRACE", 60.0
+    )  # a late grant of "a" must not end the call for three
     events: list[stile.Event] = []
     threads = set()
 
@@ -75,7 +77,7 @@ def test_tasks(stile_node: str) -> None:
 
 
 def test_losses(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
+    monkeypatch.setattr("stile_lock._machine.grant.FAST_AGE", 60.0)
     events: list[stile.Event] = []
     with stile.Client(node.addresses, retry_for=60, on_event=events.append, fast_release=True) as locks:
         with pytest.raises(stile.LeaseLost), locks.lock("a") as lock:

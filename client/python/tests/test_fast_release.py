@@ -10,8 +10,8 @@ from world import Server as Scripted
 from world import World
 
 import stile_lock as stile
-from stile_lock._held import Grant
-from stile_lock._loan import Releasing
+from stile_lock._driver.loan import Releasing
+from stile_lock._machine.grant import Grant
 from stile_lock.testing import Server
 
 
@@ -152,8 +152,8 @@ def test_a_caller_may_give_up_at_any_time() -> None:
 
 
 def test_closing_follows_the_redirect_of_a_release(stile_test_cluster: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._driver.FLUSH_WITHIN", 30.0)
-    monkeypatch.setattr("stile_lock._held.Grant.may_hurry", lambda grant, now: True)
+    monkeypatch.setattr("stile_lock._driver.driver.FLUSH_WITHIN", 30.0)
+    monkeypatch.setattr("stile_lock._machine.grant.Grant.may_hurry", lambda grant, now: True)
     with stile.Client(stile_test_cluster.addresses, retry_for=60, fast_release=True) as locks:
         endpoints = locks._drive().machine.pool.endpoints
         until(lambda: all(endpoint.conn and endpoint.conn.usable for endpoint in endpoints))

@@ -13,10 +13,11 @@ import pytest
 from test_direct import lent, until
 
 import stile_lock as stile
-from stile_lock import _base, _dial
-from stile_lock._driver import Driver
-from stile_lock._held import Keep
-from stile_lock._loan import Acquiring
+from stile_lock import _base
+from stile_lock._driver import dial as _dial
+from stile_lock._driver.driver import Driver
+from stile_lock._driver.loan import Acquiring
+from stile_lock._machine.grant import Keep
 from stile_lock.testing import Server
 
 
@@ -97,7 +98,7 @@ def test_a_release_in_the_thread_that_dials(node: Server, monkeypatch: pytest.Mo
 
 
 def test_a_release_while_the_caller_uses_the_socket(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._loan.GRACE", 6.0)
+    monkeypatch.setattr("stile_lock._driver.loan.GRACE", 6.0)
     prepare = Acquiring.prepare
 
     def finalizer_first(*arguments: Any) -> bytes:

@@ -22,8 +22,8 @@ from test_client import certificate
 from test_hosts import run
 
 import stile_lock as stile
-from stile_lock import _dial
-from stile_lock._settings import Settings
+from stile_lock._driver import dial as _dial
+from stile_lock._driver.settings import Settings
 from stile_lock.testing import Server
 
 GEVENT = "from gevent import monkey; monkey.patch_all()"
@@ -119,7 +119,7 @@ def test_a_fork_while_threads_are_busy(stile_node: str) -> None:
 @pytest.mark.parametrize("step", ["lookup", "dial", "secret", "handshake", "read"])
 def test_a_fork_waits_for_a_step_that_holds_a_mutex(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
     """The mutex stands for one of the import system, the resolver or OpenSSL."""
-    monkeypatch.setattr("stile_lock._fork.WAIT", 60.0)
+    monkeypatch.setattr("stile_lock._driver.fork.WAIT", 60.0)
     mutex, inside = threading.Lock(), threading.Event()
 
     def slowly(real: Callable[..., Any]) -> Callable[..., Any]:
@@ -163,7 +163,7 @@ import ctypes, os, sys, threading, time
 just_before_fork = []
 os.register_at_fork(before=lambda: [step() for step in just_before_fork])  # runs after the client's own hook
 import stile_lock
-stile_lock._fork.WAIT = 600
+stile_lock._driver.fork.WAIT = 600
 libc = ctypes.CDLL(None)
 mutex = (ctypes.c_long * 16)()
 taken_at = (ctypes.c_long * 2)()
@@ -214,7 +214,7 @@ def test_a_fork_waits_for_a_thread_that_ends(stile_node: str, patch: str, end: s
 def test_no_thread_ends_during_a_fork() -> None:
     program = """
 may_end = threading.Event()
-stile_lock._threads.start_helper(lambda: mark(may_end.wait()))
+stile_lock._driver.threads.start_helper(lambda: mark(may_end.wait()))
 just_before_fork += [may_end.set, lambda: time.sleep(0.1)]
 fork()
 await_mutex()
@@ -238,7 +238,7 @@ def test_a_fork_while_many_steps_wait_for_it() -> None:
     program = """
 import os, signal, threading, time
 os.register_at_fork(before=lambda: time.sleep(0.005), after_in_child=lambda: signal.alarm(20))
-from stile_lock import _fork
+from stile_lock._driver import fork as _fork
 _fork.POLL = 0
 
 def step():
@@ -275,8 +275,8 @@ with stile_lock.Client(sys.argv[1], retry_for=60) as locks:
 
 
 def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._fork.WAIT", 30.0)
-    monkeypatch.setattr("stile_lock._fork.POLL", 0.02)
+    monkeypatch.setattr("stile_lock._driver.fork.WAIT", 30.0)
+    monkeypatch.setattr("stile_lock._driver.fork.POLL", 0.02)
     with stile.Client(stile_node):
         began = time.monotonic()
         for child in [os.fork() or os._exit(0) for _ in range(4)]:
@@ -287,7 +287,7 @@ def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch:
 def test_a_fork_does_not_wait_long_for_a_step(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("stile_lock._fork.WAIT", 0.05)
+    monkeypatch.setattr("stile_lock._driver.fork.WAIT", 0.05)
     inside, forked = threading.Event(), threading.Event()
 
     def secret() -> str:

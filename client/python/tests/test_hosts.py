@@ -120,7 +120,7 @@ def test_a_try_is_served_although_another_thread_keeps_the_gil(
     stile_node: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The thread of the client is held up between the start of the call and its write."""
-    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: False)
+    monkeypatch.setattr("stile_lock._driver.driver.may_poll", lambda: False)
     with stile.Client(stile_node, retry_for=60) as locks:
         locks.acquire("warm").release()
         driver = locks._drive()
@@ -210,7 +210,7 @@ def test_a_loss_reaches_a_block_in_a_generator(stile_node: str, consumer: str) -
 
 
 def test_a_generator_that_is_closed_waits_for_its_release(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: False)  # so that the machine knows the grant
+    monkeypatch.setattr("stile_lock._driver.driver.may_poll", lambda: False)  # so that the machine knows the grant
 
     async def rows(locks: stile.AsyncClient) -> AsyncGenerator[None]:
         async with locks.lock("rows"):
@@ -235,13 +235,13 @@ def test_the_test_server_ignores_the_variables_of_the_application(monkeypatch: p
 
 def test_slow_lookups_do_not_keep_a_program_from_exiting(stile_node: str) -> None:
     program = """
-import sys, threading, stile_lock, stile_lock._dial
+import sys, threading, stile_lock, stile_lock._driver.dial
 began = threading.Semaphore(0)
 def look_up(host):
     began.release()
     threading.Event().wait()
-stile_lock._dial.look_up = look_up
-stile_lock._dial.PREPARE_WITHIN = 600
+stile_lock._driver.dial.look_up = look_up
+stile_lock._driver.dial.PREPARE_WITHIN = 600
 locks = stile_lock.Client("a.invalid,b.invalid,c.invalid," + sys.argv[1], retry_for=60)
 with locks.lock("door"):
     for _ in range(3):

@@ -9,8 +9,8 @@ import re
 import pytest
 from world import World
 
-from stile_lock._address import Address
-from stile_lock._lifeline import Lifeline, Lifelines
+from stile_lock._machine.address import Address
+from stile_lock._machine.lifeline import Lifeline, Lifelines
 
 DIRECT, INDIRECT = "X 10.0.0.9:7 direct", "X 10.0.0.9:7 indirect"
 

@@ -15,7 +15,7 @@ import pytest
 from test_wrappers import decorators, logged
 
 import stile_lock as stile
-from stile_lock._template import Template
+from stile_lock._frameworks.template import Template
 from stile_lock.testing import Server
 
 
@@ -110,7 +110,7 @@ def test_random_templates_give_a_key_or_fail_at_once() -> None:
             template = Template("".join(rng.choices(pieces, k=rng.randrange(6))), ship)
         except ValueError:
             continue
-        assert stile._wire.valid_key(template.key(["a b"], {}).encode())
+        assert stile._machine.wire.valid_key(template.key(["a b"], {}).encode())
 
 
 def test_lock_warns_of_a_key_that_looks_like_a_template(node: Server) -> None:

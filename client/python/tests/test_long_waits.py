@@ -11,9 +11,9 @@ from test_wire import load
 from world import World
 
 import stile_lock as stile
-from stile_lock._holding import parse_holding
-from stile_lock._once import OnceCall
-from stile_lock._settings import default_name
+from stile_lock._driver.settings import default_name
+from stile_lock._machine.holding import parse_holding
+from stile_lock._machine.once import OnceCall
 
 WARNING = "still waiting for 'door': held by ann for 12 s, 1 waiting"
 

@@ -6,7 +6,7 @@ import pytest
 from world import Server, World
 
 from stile_lock import _errors as errors
-from stile_lock._acquire import Acquire
+from stile_lock._machine.acquire import Acquire
 
 
 def waiting(seconds: float = 60) -> tuple[World, Server, Acquire]:

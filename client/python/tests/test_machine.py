@@ -6,9 +6,9 @@ import pytest
 from world import Answer, World
 
 from stile_lock import _errors as errors
-from stile_lock._acquire import Acquire
-from stile_lock._held import Finish, Keep
-from stile_lock._machine import PAST_GRANTS
+from stile_lock._machine.acquire import Acquire
+from stile_lock._machine.grant import Finish, Keep
+from stile_lock._machine.machine import PAST_GRANTS
 
 
 def two(**options: float) -> World:

@@ -20,10 +20,10 @@ from table import Table
 from world import World
 
 import stile_lock as stile
-from stile_lock._held import Keep
-from stile_lock._once import OnceCall, read_record, write_record
-from stile_lock._periods import length_of, period_end
-from stile_lock._wire import escape
+from stile_lock._machine.grant import Keep
+from stile_lock._machine.once import OnceCall, read_record, write_record
+from stile_lock._machine.periods import length_of, period_end
+from stile_lock._machine.wire import escape
 
 VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
 DAY = 86_400
@@ -237,7 +237,7 @@ def test_the_record_is_sent_until_the_lease_ends(trouble: str, outage: float) ->
 
 def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     """Three callers a day, with clocks that differ. Outages are shorter than a lease, and add to that of a record."""
-    monkeypatch.setattr("stile_lock._conn.PING_IDLE", 1e9)
+    monkeypatch.setattr("stile_lock._machine.conn.PING_IDLE", 1e9)
     world, rng = World("s1:1", "s2:1", retry_for=600), random.Random(1)
     table, servers = Table(world), list(world.servers.values())
     successes: Counter[int] = Counter()

@@ -7,7 +7,7 @@ from table import Table
 from world import Server, World
 
 from stile_lock import _errors as errors
-from stile_lock._holder import Change
+from stile_lock._machine.query import Change
 
 
 @pytest.mark.parametrize("refusal", ["E {} KEY no-active", "M {} KEY s0:1", "M {} KEY s1:1"])

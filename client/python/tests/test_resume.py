@@ -21,8 +21,8 @@ from test_values import begin, served
 from world import World
 
 import stile_lock as stile
-from stile_lock._held import Keep
-from stile_lock._resume import Resume, Resumed, claim_key
+from stile_lock._machine.grant import Keep
+from stile_lock._machine.resume import Resume, Resumed, claim_key
 from stile_lock.testing import Server
 
 CLAIM = "door#resumed-101"
@@ -326,7 +326,7 @@ def test_the_direct_path_leaves_a_resumed_lock_to_the_machine(node: Server, fast
 def test_closing_the_client_completes_a_release_that_nobody_awaits(
     node: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stile_lock._driver.FLUSH_WITHIN", 30)  # for a slow machine
+    monkeypatch.setattr("stile_lock._driver.driver.FLUSH_WITHIN", 30)  # for a slow machine
     with stile.Client(node.addresses, retry_for=60) as locks:
         lock = locks.resume(*locks.acquire("door", lease=600).detach(), lease=600)
         lock._release_later()

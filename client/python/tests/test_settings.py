@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 import stile_lock as stile
-from stile_lock import _wire as wire
-from stile_lock._settings import default_name, first_secret
+from stile_lock._driver.settings import default_name, first_secret
+from stile_lock._machine import wire
 
 ROOT = Path(__file__).parents[3]
 

@@ -15,8 +15,8 @@ from test_values import begin, served
 from world import World
 
 import stile_lock as stile
-from stile_lock._acquire import Acquire
-from stile_lock._wire import NO_QUEUE
+from stile_lock._machine.acquire import Acquire
+from stile_lock._machine.wire import NO_QUEUE
 from stile_lock.testing import Server
 
 # In virtual time
@@ -142,7 +142,7 @@ def test_an_unanswered_try_of_its_client_is_no_reason_to_skip() -> None:
 @pytest.fixture
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """An acquire that does not queue has 200 ms, which a busy machine may exceed."""
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 60.0)
 
 
 @pytest.mark.usefixtures("patient")

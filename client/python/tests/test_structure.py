@@ -2,17 +2,30 @@
 
 from __future__ import annotations
 
+import ast
 import graphlib
-import re
+import importlib.util
 from pathlib import Path
 
 import stile_lock
 
+ROOT = Path(stile_lock.__file__).parent
+FILES = {".".join(path.relative_to(ROOT.parent).with_suffix("").parts): path for path in ROOT.rglob("*.py")}
+
+
+def imports_of(module: str) -> set[str]:
+    found: set[str] = set()
+    for node in ast.walk(ast.parse(FILES[module].read_text())):
+        if isinstance(node, ast.Import):
+            found.update(alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            source = importlib.util.resolve_name("." * node.level + (node.module or ""), module.rpartition(".")[0])
+            names = (f"{source}.{alias.name}" for alias in node.names)
+            found.update(name if name in FILES else source for name in names)
+    return found
+
 
 def test_no_modules_import_each_other_in_a_circle() -> None:
-    imports = {
-        path.stem: set(re.findall(r"^ *from \.(?: import )?(\w+)", path.read_text(), re.MULTILINE))
-        for path in Path(stile_lock.__file__).parent.glob("*.py")
-    }
-    order = list(graphlib.TopologicalSorter(imports).static_order())
-    assert order.index("_conn") < order.index("_held") < order.index("_machine") < order.index("_driver")
+    order = list(graphlib.TopologicalSorter({module: imports_of(module) for module in FILES}).static_order())
+    layers = ["_machine.conn", "_machine.grant", "_machine.machine", "_driver.driver"]
+    assert sorted(layers, key=lambda name: order.index(f"stile_lock.{name}")) == layers

@@ -49,7 +49,7 @@ def test_an_override_gets_no_option_that_it_lacks(stile_node: str, base: Any, mo
             if inspect.isawaitable(result := call()):
                 await result
 
-    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)  # a busy machine may take more than 200 ms
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 60.0)  # a busy machine may take more than 200 ms
     calls: list[str] = []
     locks = overriding(base, calls)(stile_node, retry_for=60)
     asyncio.run(main())

@@ -14,7 +14,7 @@ import pytest
 import uvloop
 
 import stile_lock as stile
-from stile_lock._task_waiter import TaskWaiter, _deadlines, wake
+from stile_lock._driver.task_waiter import TaskWaiter, _deadlines, wake
 
 LOOPS = [asyncio.new_event_loop, uvloop.new_event_loop]
 

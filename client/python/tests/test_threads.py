@@ -13,7 +13,7 @@ import sqlalchemy
 from sqlalchemy import orm
 
 import stile_lock as stile
-from stile_lock._threads import start_thread
+from stile_lock._driver.threads import start_thread
 from stile_lock.testing import Server
 
 
@@ -74,7 +74,7 @@ def test_a_later_thread_with_the_same_id_is_not_the_transaction(
     class SameId:
         get_ident = staticmethod(lambda: 7)
 
-    monkeypatch.setattr("stile_lock._reentry.threading", SameId)
+    monkeypatch.setattr("stile_lock._frameworks.reentry.threading", SameId)
     context = contextvars.Context()
     with orm.Session(
         sqlalchemy.create_engine("sqlite://?check_same_thread=false", poolclass=sqlalchemy.StaticPool)

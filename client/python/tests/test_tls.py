@@ -18,7 +18,7 @@ from test_client import certificate
 from test_direct import until
 
 import stile_lock as stile
-from stile_lock._dial import clear_tls_error
+from stile_lock._driver.dial import clear_tls_error
 from stile_lock.testing import Server
 
 

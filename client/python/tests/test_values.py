@@ -12,9 +12,9 @@ from table import Table
 from world import World
 
 import stile_lock as stile
-from stile_lock._call import Call
-from stile_lock._holder import Change, Look
-from stile_lock._several import AcquireAll
+from stile_lock._machine.call import Call
+from stile_lock._machine.query import Change, Look
+from stile_lock._machine.several import AcquireAll
 from stile_lock.testing import Server
 
 C = TypeVar("C", bound=Call)

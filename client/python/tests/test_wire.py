@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from stile_lock import _wire as wire
+from stile_lock._machine import wire
 
 VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
 

@@ -8,14 +8,14 @@ import itertools
 import random
 from collections.abc import Callable
 
-from stile_lock import _wire as wire
-from stile_lock._acquire import Acquire
-from stile_lock._address import Address
-from stile_lock._call import Call
-from stile_lock._conn import Conn
-from stile_lock._endpoint import Endpoint
-from stile_lock._held import Delivery, Grant, Keep
-from stile_lock._machine import Machine
+from stile_lock._machine import wire
+from stile_lock._machine.acquire import Acquire
+from stile_lock._machine.address import Address
+from stile_lock._machine.call import Call
+from stile_lock._machine.conn import Conn
+from stile_lock._machine.endpoint import Endpoint
+from stile_lock._machine.grant import Delivery, Grant, Keep
+from stile_lock._machine.machine import Machine
 
 WAY = 0.001  # of a line, in one direction
 

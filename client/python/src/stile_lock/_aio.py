@@ -14,7 +14,6 @@ from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Literal, NoReturn, ParamSpec, Self, TypeVar, cast, overload
 
-from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
@@ -35,26 +34,27 @@ from ._base import (
     to_value,
     wait_to_ms,
 )
-from ._call import Call, Pause
 from ._cancels import Cancellable
-from ._current import current, holding
-from ._driver import CLOSE_BACKSTOP, Driver
-from ._ear import ask
+from ._driver.driver import CLOSE_BACKSTOP, Driver
+from ._driver.ear import ask
+from ._driver.interrupt import guarded
+from ._driver.loan import Acquiring, Releasing
+from ._driver.runtime import monotonic
+from ._driver.task_waiter import TaskWaiter
 from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
-from ._frameworks import warn_of_order
+from ._frameworks import template
+from ._frameworks.current import current, holding
+from ._frameworks.registration import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
-from ._held import Grant, Keep
-from ._holder import Change, Holder, Look
-from ._interrupt import guarded
 from ._job import Job
-from ._loan import Acquiring, Releasing
 from ._loss import Loss
-from ._once import OnceResult
-from ._resume import Resume
-from ._runtime import monotonic
-from ._several import AcquireAll
+from ._machine.call import Call, Pause
+from ._machine.grant import Grant, Keep
+from ._machine.once import OnceResult
+from ._machine.query import Change, Holder, Look
+from ._machine.resume import Resume
+from ._machine.several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
-from ._task_waiter import TaskWaiter
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])

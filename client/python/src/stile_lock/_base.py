@@ -18,22 +18,22 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta, tzinfo
 from typing import Any, NamedTuple, NoReturn, Self
 
-from . import _fork as fork
-from . import _wire as wire
-from ._acquire import ANSWER_GRACE
-from ._address import parse_addresses
-from ._driver import Driver
-from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
+from ._driver import fork
+from ._driver.driver import Driver
+from ._driver.hook import Event, Hook
+from ._driver.interrupt import is_interrupt
+from ._driver.log import Log
+from ._driver.runtime import monotonic
+from ._driver.settings import Secret, Settings
 from ._environment import read_environment
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, StileError, Unsupported
-from ._events import Event, Hook
-from ._held import DELIVER_FOR
-from ._interrupt import is_interrupt
-from ._log import Log
-from ._once import OnceCall
-from ._periods import NAMES, length_of, period_end
-from ._runtime import monotonic
-from ._settings import Secret, Settings
+from ._machine import wire
+from ._machine.acquire import ANSWER_GRACE
+from ._machine.address import parse_addresses
+from ._machine.endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
+from ._machine.grant import DELIVER_FOR
+from ._machine.once import OnceCall
+from ._machine.periods import NAMES, length_of, period_end
 from ._work import Unfinished
 
 log = logging.getLogger("stile_lock")

@@ -13,7 +13,6 @@ from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Literal, ParamSpec, Self, TypeVar, cast, overload
 
-from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
@@ -34,21 +33,22 @@ from ._base import (
     to_value,
     wait_to_ms,
 )
-from ._call import Call, Pause
-from ._current import current, holding
-from ._driver import Driver
+from ._driver.driver import Driver
+from ._driver.interrupt import guarded
+from ._driver.loan import Acquiring, Releasing
+from ._driver.runtime import Waiter, for_this_thread, monotonic
 from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
-from ._frameworks import warn_of_order
+from ._frameworks import template
+from ._frameworks.current import current, holding
+from ._frameworks.registration import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
-from ._held import Grant, Keep
-from ._holder import Change, Holder, Look
-from ._interrupt import guarded
 from ._job import Job
-from ._loan import Acquiring, Releasing
-from ._once import OnceResult
-from ._resume import Resume
-from ._runtime import Waiter, for_this_thread, monotonic
-from ._several import AcquireAll
+from ._machine.call import Call, Pause
+from ._machine.grant import Grant, Keep
+from ._machine.once import OnceResult
+from ._machine.query import Change, Holder, Look
+from ._machine.resume import Resume
+from ._machine.several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import Unfinished, check_result, check_synchronous
 

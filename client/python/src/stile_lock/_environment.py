@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from . import _wire as wire
-from ._address import parse_addresses
-from ._log import Log
+from ._driver.log import Log
+from ._driver.settings import read_secret_file
+from ._machine import wire
+from ._machine.address import parse_addresses
 from ._misspelt import meant_by
-from ._settings import read_secret_file
 
 UNITS = {"ns": 1e-9, "us": 1e-6, "\u00b5s": 1e-6, "\u03bcs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _PART = re.compile(rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(UNITS)})")

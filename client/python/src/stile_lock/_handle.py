@@ -9,19 +9,19 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
-from . import _wire as wire
 from ._base import RELEASE_WAIT, BaseClient, Detached
-from ._driver import Driver
+from ._driver.driver import Driver
+from ._driver.hook import Event, Hook, Tenure
+from ._driver.interrupt import Guarded
+from ._driver.loan import Releasing
+from ._driver.runtime import Waiter, monotonic
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
-from ._events import Event, Hook, Tenure
-from ._held import Grant, Keep
-from ._interrupt import Guarded
-from ._loan import Releasing
-from ._machine import Machine
-from ._reentry import Reentries, note, noted_lock
-from ._runtime import Waiter, monotonic
-from ._span import Span
-from ._transaction import Transaction, transaction_of
+from ._frameworks.reentry import Reentries, note, noted_lock
+from ._frameworks.span import Span
+from ._frameworks.transaction import Transaction, transaction_of
+from ._machine import wire
+from ._machine.grant import Grant, Keep
+from ._machine.machine import Machine
 from ._work import spans_of
 
 T = TypeVar("T")

@@ -5,11 +5,11 @@ from __future__ import annotations
 import logging
 import time
 
+from ._driver.runtime import monotonic
 from ._errors import StileError
 from ._handle import BaseLock
-from ._held import Keep
-from ._once import OnceCall
-from ._runtime import monotonic
+from ._machine.grant import Keep
+from ._machine.once import OnceCall
 
 NOT_RECORDED = "the job ran, but that is not recorded"
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any, Literal
 
+from ._driver.runtime import running_loop
 from ._private import unsupported
-from ._runtime import running_loop
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
 _ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ._base import Seconds, wait_to_ms
 from ._errors import NotGranted
-from ._wire import NO_QUEUE
+from ._machine.wire import NO_QUEUE
 
 
 class _Zero(float):

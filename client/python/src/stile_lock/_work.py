@@ -14,7 +14,7 @@ import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any
 
-from ._span import Span
+from ._frameworks.span import Span
 
 Future = asyncio.Future[Any] | concurrent.futures.Future[Any]
 

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
-from ._runtime import monotonic
+from ._driver.runtime import monotonic
 from ._server import Server as Server
 from ._server import find_stiled
 

@@ -1,0 +1,417 @@
+"""The direct path: while the machine has nothing to do, the I/O thread lends its connections to the callers.
+
+A caller writes its request and reads the answer itself, which saves two thread switches. It knows one answer to each
+request: a timely grant, and the echo of a release. Anything else ends the loan. The machine then replays the
+unanswered requests as if it had sent them, and gets the bytes that were not understood.
+
+An exception from a signal handler can interrupt a caller between any two statements. So a caller never changes the
+machine, and it records each step in an order that `Loan.end` can take over at any point.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import select
+import socket
+import ssl
+import threading
+from collections.abc import Callable, Sequence, Sized
+from typing import Protocol
+
+from .._errors import for_caller
+from .._machine import wire
+from .._machine.acquire import Acquire, needs_of
+from .._machine.call import Call
+from .._machine.conn import Conn
+from .._machine.grant import Delivery, Grant
+from .._machine.machine import Machine
+from .dial import clear_tls_error
+from .interrupt import is_interrupt
+from .runtime import monotonic
+
+TERM = 0.05  # so often the I/O thread looks at a loan that is in use; it does not watch the sockets meanwhile
+PATIENCE = 0.1  # a later grant goes to the machine, which judges what is left of its lease
+LEAST_LEASE_MS = 500  # a shorter lease could need its renewal before the loan ends
+LOOK_AFTER = 0.001  # without a look at the sockets for so long, a caller checks them before it writes
+MAX_RELEASES = 64  # unanswered ones
+MAX_TOKENS = 10_000  # a loan remembers those of its locks
+GRACE, GRACES = 0.025, 10  # how long, and how often, the I/O thread waits for a caller that is in a step
+
+
+class Link:
+    """A connection that is lent."""
+
+    __slots__ = ("conn", "read_at", "sock", "unread", "unsent")
+
+    def __init__(self, conn: Conn, sock: socket.socket) -> None:
+        self.conn, self.sock, self.read_at = conn, sock, conn.read_at
+        self.unsent = self.unread = b""
+
+
+class Listener(Protocol):
+    """Reads the answers for the tasks of an event loop."""
+
+    def ring(self) -> None:
+        """The loan has ended. Runs in the I/O thread."""
+
+
+class Attempt:
+    """What a caller wants. It tries that on a loan, and joins the machine if there is none, or if that fails."""
+
+    link: Link | None = None
+    sent = 0.0
+    done = False  # the caller has read the expected answer
+    joined = False
+    calls: Sequence[Call] = ()  # the machine's
+
+    def start(self, machine: Machine, now: float) -> None:
+        raise NotImplementedError
+
+    def prepare(self, loan: Loan, now: float) -> bytes:
+        """Chooses the link, records the attempt in the loan and returns its line; b"" leaves it to the machine."""
+        raise NotImplementedError
+
+    def join(self, machine: Machine, notify: Callable[[], None], now: float) -> None:
+        """Has notify called at the end, whoever has sent the request."""
+        self.joined = True
+        if not (self.calls or self.done):
+            self.link = None
+            self.start(machine, now)
+        if len(self.calls) == 1 and self.calls[0].awaited:
+            self.calls[0].notify = notify
+        elif waiting := [call for call in self.calls if call.awaited]:
+            ended = itertools.count(1)
+            for call in waiting:
+                call.notify = lambda: notify() if next(ended) == len(waiting) else None
+        else:
+            machine.callbacks.append(notify)
+
+
+class Acquiring(Attempt):
+    """An acquire. Its fields are those of Acquire."""
+
+    nonce = b""
+    until_served = False
+    grant: Grant | None = None  # as the caller has read it
+    calls: Sequence[Acquire]
+
+    def __init__(
+        self,
+        key: bytes,
+        wait_ms: int,
+        lease_ms: int,
+        renews: bool,
+        on_lost: Callable[[], None],
+        share: int,
+        leads: bool,
+        value: bytes,
+        max_hold: float | None = None,
+    ) -> None:
+        self.key, self.wait_ms, self.lease_ms = key, wait_ms, lease_ms
+        self.renews, self.on_lost, self.share = renews, on_lost, share
+        self.leads, self.value, self.max_hold = leads, value, max_hold
+
+    def prepare(self, loan: Loan, now: float) -> bytes:
+        release = loan.releases.get(self.key)  # SPEC.md 13.17
+        link = (release and release.link) or loan.rotation[loan.turns % len(loan.rotation)]
+        if (self.share != 1 or self.value) and not needs_of(self.share, self.value) <= link.conn.profiles:
+            return b""
+        self.link, self.sent, self.nonce = link, now, loan.machine.nonce()
+        loan.awaited = self
+        if not release:
+            loan.turns += 1
+        return wire.acquire(self.key, self.wait_ms, self.lease_ms, self.nonce, self.share, self.value)
+
+    def start(self, machine: Machine, now: float) -> None:
+        call = Acquire(
+            machine,
+            self.key,
+            self.wait_ms,
+            self.lease_ms,
+            self.renews,
+            None,
+            self.on_lost,
+            self.share,
+            self.leads,
+            self.value,
+        )
+        call.max_hold = self.max_hold
+        call.until_served = self.until_served
+        call.warnings = []
+        if self.link:
+            call.begin_on(self.link.conn, self.nonce)
+        self.calls = (call,)
+        machine.begin(call, now)
+
+    def result(self) -> Grant:
+        """Returns the grant after the end, or raises the error."""
+        if self.calls and self.calls[0].error:
+            raise for_caller(self.calls[0].error)
+        grant = self.calls[0].grant if self.calls else self.grant
+        assert grant
+        return grant
+
+    @property
+    def failed(self) -> bool:
+        return bool(self.calls) and self.calls[0].error is not None
+
+    def give_up(self, machine: Machine, now: float) -> None:
+        self.joined = True
+        if self.calls:
+            self.calls[0].abandon(now)
+        elif self.done and self.grant:
+            self.grant.release(self.grant.delivery(), now)
+
+
+class Releasing(Attempt):
+    """The release of one lock, or of a set."""
+
+    line = b""
+    left = False  # it is a fast release, and its caller has gone on
+    calls: Sequence[Delivery]
+
+    def __init__(self, grants: Sequence[Grant], fast: bool) -> None:
+        self.grants, self.fast = grants, fast
+
+    def prepare(self, loan: Loan, now: float) -> bytes:
+        grant, releases = self.grants[0], loan.releases
+        link = loan.links.get(grant.conn)
+        if not link or len(self.grants) > 1 or grant.keeps or grant.claim:
+            return b""
+        if grant.key in releases or len(releases) >= MAX_RELEASES:
+            return b""
+        self.link, self.sent, self.line = link, now, wire.release(grant.key, grant.token)
+        releases[grant.key] = self
+        grant.released = True
+        if not (self.fast and grant.may_hurry(now)):
+            loan.awaited = self
+        return self.line
+
+    def start(self, machine: Machine, now: float) -> None:
+        deliveries: list[Delivery] = []
+        self.calls = deliveries
+        for grant in self.grants:
+            delivery = grant.delivery()
+            deliveries.append(delivery)
+            delivery.fast, delivery.left = self.fast, self.left
+            delivery.hurried = self.fast or self.left
+            grant.release(delivery, now)
+
+    def go_on(self, machine: Machine, now: float) -> None:
+        """Leaves the release to the machine."""
+        self.join(machine, lambda: None, now)
+
+
+class Loan:
+    """The connections of an idle machine, until the I/O thread takes them back. One caller waits at most."""
+
+    def __init__(
+        self,
+        machine: Machine,
+        sockets: dict[Conn, socket.socket],
+        bell: socket.socket,
+        posted: Sized,
+        wake: Callable[[], None],
+    ) -> None:
+        """bell becomes readable if the loan ends while a caller waits. wake wakes the I/O thread."""
+        self.machine, self._posted, self._wake = machine, posted, wake
+        self._by_fd = {sock.fileno(): Link(conn, sock) for conn, sock in sockets.items()}
+        links = {link.conn: link for link in self._by_fd.values()}
+        self.rotation: list[Link] = [links[conn] for endpoint, conn in machine.pool.rotation() if not endpoint.spare]
+        self.links: dict[Conn, Link] = {link.conn: link for link in self.rotation}
+        self.turns: int = 0  # of the rotation
+        self._poll = select.poll()
+        for fd in (*self._by_fd, bell.fileno()):
+            self._poll.register(fd, select.POLLIN)
+
+        self.open = bool(self.rotation) and all(conn.resumes for conn in self.links)
+        self.used = self.crowded = False
+        self.listener: Listener | None = None
+        self.awaited: Attempt | None = None
+        self.releases: dict[bytes, Releasing] = {}  # the unanswered ones, by key
+        self._grants: dict[int, Grant] = {}  # those that the machine does not know yet
+        self._released: set[int] = set()
+        self._looked = 0.0
+
+        self.mutex = threading.Lock()  # held for one step, and never waited for by a caller
+        self._touched: Link | None = None
+        self._torn: Link | None = None  # an exception has left it in an unknown state
+
+    # The caller
+
+    def send(self, attempt: Attempt) -> bool:
+        """Writes the request. Returns False if the attempt must join the machine."""
+        if self.awaited or not self.mutex.acquire(False):
+            self.crowded = True
+            return False
+        try:
+            if not self.open or self._posted or self.awaited:  # calls that were posted come first
+                return False
+            if not self.used:
+                self.used = True
+                self._wake()
+            now = monotonic()
+            if now > self._looked + LOOK_AFTER:
+                self._looked = now
+                self._read(self._poll.poll(0))
+            if not (self.open and (line := attempt.prepare(self, now)) and (link := attempt.link)):
+                return False
+            self._touched = link
+            link.unsent = line
+            try:
+                link.unsent = line[link.sock.send(line) :]
+            except OSError as error:  # the I/O thread tries again, and meets the error if it lasts
+                if is_interrupt(error):  # TimeoutError is an OSError
+                    raise
+                clear_tls_error(link.conn.secure)
+            if link.unsent:
+                self.open = False
+            elif isinstance(attempt, Releasing):
+                attempt.left = self.awaited is not attempt
+            return self.open
+        except BaseException:
+            self.open, self._torn = False, self._touched
+            raise
+        finally:
+            self.mutex.release()
+
+    def wait(self, attempt: Attempt) -> bool:
+        """Blocks until the expected answer has come. Returns False if the attempt must join the machine."""
+        while not attempt.done:
+            if not (self.open and (ready := self._poll.poll(1000 * PATIENCE)) and self.read(ready)):
+                return False
+        return True
+
+    def read(self, ready: list[tuple[int, int]] | None = None) -> bool:
+        """Reads what has arrived, without blocking. Returns False if the loan must end."""
+        if not self.mutex.acquire(False):
+            return False
+        try:
+            if self.open:
+                self._read(ready or self._poll.poll(0))
+            return self.open
+        except BaseException:
+            self.open, self._torn = False, self._touched
+            raise
+        finally:
+            self.mutex.release()
+
+    def _read(self, ready: list[tuple[int, int]]) -> None:
+        for fd, _ in ready:
+            self._touched = link = self._by_fd.get(fd)
+            if link is None:
+                self.open = False
+                return
+            try:
+                data = link.sock.recv(16384)  # a whole TLS record, so that no byte is hidden from poll
+            except (BlockingIOError, ssl.SSLWantReadError):
+                continue
+            except OSError as error:
+                if is_interrupt(error):
+                    raise
+                clear_tls_error(link.conn.secure)
+                data = b""  # the I/O thread reads the end again
+            link.read_at = self._looked = now = monotonic()
+            while True:
+                line, newline, rest = data.partition(b"\n")
+                if not (newline and self._expected(link, line + newline, now)):
+                    link.unread, self.open = data, False
+                    return
+                if not (data := rest):
+                    break
+
+    def _expected(self, link: Link, line: bytes, now: float) -> bool:
+        op, _, fields = line.partition(b" ")
+        if op == b"R":
+            key = fields.partition(b" ")[0]
+            release = self.releases.get(key)
+            if not (release and release.line == line and release.link is link):
+                return False
+            token = release.grants[0].token
+            self._released.add(token)
+            release.done = True
+            self._grants.pop(token, None)
+            del self.releases[key]
+            if self.awaited is release:
+                self.awaited = None
+            return True
+        asked, match = self.awaited, wire.match_grant(line)
+        if not (match and isinstance(asked, Acquiring) and match[1] == asked.key and asked.link is link):
+            return False
+        token, lease_ms = int(match[2]), wire.parse_ms(match[3]) or 0
+        if lease_ms < LEAST_LEASE_MS or now > asked.sent + PATIENCE:
+            return False
+        if asked.lease_ms and self.machine.shortened.needs_warning(asked.lease_ms, lease_ms, now - asked.sent):
+            return False  # the machine warns of it
+        if asked.max_hold and asked.max_hold * 1000 < LEAST_LEASE_MS:
+            return False
+        if token in self._grants or token in self._released or self.machine.knows(token):
+            return False
+        asked.grant = grant = Grant(self.machine, link.conn, asked.key, token, asked.lease_ms, lease_ms, asked.share)
+        grant.renews, grant.leads = asked.renews, asked.leads
+        grant.on_lost, grant.read_at = asked.on_lost, now
+        grant.set_lease(asked.sent, grant.lease)
+        if asked.max_hold:
+            grant.limit(asked.max_hold, now)
+        asked.done = True
+        self._grants[token] = grant
+        self.awaited = None
+        return True
+
+    # The I/O thread
+
+    def is_brisk(self, now: float) -> bool:
+        """Whether the callers watch the sockets, and nothing has lasted for a term. Then the loan may go on."""
+        awaited = self.awaited
+        times = [self._looked, awaited.sent if awaited else now]
+        times += [release.sent for release in list(self.releases.values())]
+        times += [grant.read_at for grant in list(self._grants.values())]
+        return self.open and min(times) > now - TERM and len(self._released) < MAX_TOKENS
+
+    def end(self, now: float) -> Attempt | None:
+        """Gives everything back to the machine. Returns the attempt whose caller still waits for an answer."""
+        links = list(self._by_fd.values())
+        # A caller stays in a step if a signal handler runs there, which may even wait for this thread.
+        stuck = not any(self.mutex.acquire(True, GRACE) for _ in range(GRACES))
+        self.open = False
+        if self.listener:
+            self.machine.callbacks.append(self.listener.ring)
+            self.listener = None  # it has a descriptor, which must not outlast its event loop in a cycle
+        if not (self.used or stuck):
+            return None
+        if stuck:
+            for link in links:
+                with contextlib.suppress(OSError):
+                    link.sock.shutdown(socket.SHUT_RDWR)  # so that it can't write a request that nobody knows of
+        awaited = self.awaited
+        self._replay(awaited)
+        for link in links:
+            conn = link.conn
+            conn.out[:] = link.unsent
+            conn.read_at = max(conn.read_at, link.read_at)
+        for link in links:
+            if stuck or link is self._torn:
+                link.conn.fail("a caller was interrupted while it used the connection", now)
+            elif link.unread:
+                link.conn.received(link.unread, now)
+        return awaited
+
+    def _replay(self, awaited: Attempt | None) -> None:
+        machine = self.machine
+        releases, grants = list(self.releases.values()), self._grants.copy()
+        if self.turns:
+            machine.pool.pass_cursor(self.rotation[(self.turns - 1) % len(self.rotation)].conn)
+        if isinstance(awaited, Acquiring) and awaited.done and awaited.grant:
+            grants[awaited.grant.token] = awaited.grant
+        for grant in grants.values():
+            machine.grants[grant.token] = grant
+            grant.watch()
+        for token in sorted(self._released):
+            if token in machine.grants:
+                machine.grants[token].detach()
+            else:
+                machine.forget(token)
+        for attempt in (*releases, awaited):
+            if attempt and not (attempt.done or attempt.calls):
+                attempt.start(machine, attempt.sent)

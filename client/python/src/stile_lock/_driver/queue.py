@@ -1,0 +1,113 @@
+"""Runs log handlers and the hook away from the thread that renews leases and reports losses (SPEC.md 13.34).
+
+There is no mutex here. A signal handler or a finalizer may add a task while its thread is adding another, and no mutex
+works between a thread and gevent's greenlets.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import functools
+import os
+import sys
+import threading
+import traceback
+from collections import deque
+from collections.abc import Callable
+
+from . import fork
+from .interrupt import is_interrupt
+from .runtime import LONGEST_SLEEP, for_this_thread, monotonic
+from .threads import destroy_hub, start_thread
+
+WAIT = 1.0  # how long closing waits for the queues
+
+
+def call_foreign(function: Callable[[], object], caught: type[BaseException] = Exception) -> None:
+    try:
+        function()
+    except caught as error:
+        if isinstance(error, KeyboardInterrupt) or is_interrupt(error):
+            raise
+        with contextlib.suppress(Exception):
+            traceback.print_exc()  # as logging does with the error of a handler
+
+
+class BackgroundQueue:
+    """Runs functions in their order. Between start and stop it has a thread, and otherwise their callers run them."""
+
+    def __init__(self) -> None:
+        self.tasks: deque[Callable[[], object]] = deque()
+        self._began: float | None = None  # of the task that runs
+        self._pid = 0  # of the process in which the thread runs
+        self._stopped = False
+        self._wake: Callable[[], None] = lambda: None
+
+    def start(self, name: str, what: str) -> None:
+        """name is that of the thread. what names the functions in the warning about a slow fork."""
+        self._pid = os.getpid()
+        start_thread(functools.partial(self._run, what), name)
+
+    def stop(self) -> None:
+        if self._pid and not sys.is_finalizing():
+            self.put(self._end)
+
+    def put(self, function: Callable[[], object]) -> None:
+        """Has the function called with the present context variables. It is safe in any thread."""
+        if self._pid != os.getpid() or sys.is_finalizing():
+            call_foreign(function)
+            return
+        self.tasks.append(functools.partial(contextvars.copy_context().run, function))
+        with contextlib.suppress(ValueError):  # gevent's hub is destroyed
+            self._wake()
+        if not self._pid:
+            self._run_rest()
+
+    def patience(self) -> float:
+        """How long a wait for the present tasks may last. It is 0 without tasks, and once a task has taken WAIT."""
+        has_tasks, began = bool(self.tasks), self._began
+        if began is None:
+            return WAIT if has_tasks else 0.0
+        return max(0.0, began + WAIT - monotonic())
+
+    def then(self, notify: Callable[[], None]) -> None:
+        """Has notify called after the present tasks, or at once if they are blocked."""
+        if self.patience():
+            self.put(notify)
+        else:
+            notify()
+
+    def _run(self, what: str) -> None:
+        asleep = threading.Lock()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # it is awake
+                asleep.release()
+
+        try:
+            self._wake = for_this_thread(wake)
+            while not self._stopped:
+                if self._pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
+                    threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
+                if not self.tasks:
+                    asleep.acquire(True, LONGEST_SLEEP)
+                    continue
+                with fork.not_during(what):
+                    self._began = monotonic()
+                    if self._pid == os.getpid():
+                        call_foreign(self.tasks.popleft(), BaseException)
+                    self._began = None
+        finally:
+            self._pid = 0
+            self._run_rest()
+
+    def _end(self) -> None:
+        self._stopped = True
+        self._wake = lambda: None
+        destroy_hub(WAIT)  # a greenlet that the user's code has started may still send its alert
+
+    def _run_rest(self) -> None:
+        with contextlib.suppress(IndexError):  # another thread may take the last one
+            while True:
+                call_foreign(self.tasks.popleft())

@@ -1,0 +1,54 @@
+"""The client's own threads, also where gevent or eventlet has replaced threads."""
+
+from __future__ import annotations
+
+import _thread
+import contextvars
+import os
+import threading
+from collections.abc import Callable
+
+from . import fork
+from .runtime import native_id, patched_gevent
+
+_own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
+
+
+def start_thread(run: Callable[[], None], name: str) -> None:
+    """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
+    if gevent := patched_gevent():
+        gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, native_id()))
+    else:
+        thread = threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True)
+        contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
+
+
+def start_helper(run: Callable[[], None]) -> None:
+    """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
+    _thread.start_new_thread(_run_as_own, (run, native_id()))
+
+
+def destroy_hub(within: float) -> None:
+    """Closes the descriptors of gevent's hub in a thread that ends. Its greenlets get that time to finish."""
+    if (gevent := patched_gevent()) and in_own_thread():
+        hub = gevent.get_hub()
+        hub.join(within)
+        hub.destroy()
+
+
+def _run_as_own(run: Callable[[], None], starter: int) -> None:
+    ident = threading.get_ident()
+    _own_threads[ident] = os.getpid()
+    try:
+        run()
+    finally:
+        if native_id() != starter:  # a greenlet runs in the thread that has started it, which goes on
+            fork.end_thread()
+        del _own_threads[ident]
+
+
+def in_own_thread() -> bool:
+    """Whether this is a thread of any client. The user's code runs there in hooks, log handlers and finalizers."""
+    ident = threading.get_ident()
+    return ident in _own_threads and _own_threads[ident] == os.getpid()

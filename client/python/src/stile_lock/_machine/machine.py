@@ -1,0 +1,253 @@
+"""The protocol as a state machine without I/O. It holds the parts together, and none of them imports it.
+
+Its inputs are calls, received bytes and the time. Its effects collect in `lookups`, `dials`, `writes`, `resets`,
+`callbacks` and `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import random
+import secrets
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator
+
+from .._driver.hook import Hook
+from .._errors import Closed
+from . import wire
+from .address import Address
+from .call import Call
+from .conn import Conn, Request
+from .endpoint import CONNECT_TIMEOUT, Endpoint
+from .further import Queue
+from .grant import CLIENT_CLOSED, Delivery, Grant, Keep
+from .lifeline import Lifelines
+from .long_wait import LongWaits
+from .order import Line
+from .pool import Pool
+from .route import Routed
+from .shortened import ShortenedLeases
+from .timers import Timers
+
+PAST_GRANTS = 1024
+
+
+class Machine:
+    hook: Hook | None = None
+    lifelines: Lifelines | None = None  # they are told which addresses are in use
+
+    def __init__(
+        self,
+        addresses: Iterable[Address],
+        now: float,
+        name: bytes = b"stile-python",
+        only_listed: bool = False,
+        retry_for: float | None = None,
+        rng: random.Random | None = None,
+        connect_timeout: float = CONNECT_TIMEOUT,
+    ) -> None:
+        self.name, self.retry_for, self.connect_timeout = name, retry_for, connect_timeout
+        self.random = rng or random.Random()
+        self.timers = Timers()
+        self.closing = self.closed = False  # closing: only the locks that are held are still served
+
+        # Effects, for the driver.
+        self.lookups: list[tuple[Endpoint, int]] = []  # with the number of the try
+        self.dials: list[tuple[Endpoint, int, str, float]] = []  # also with the IP address and the limit in seconds
+        self.writes: dict[Conn, None] = {}  # connections with bytes in `out`
+        self.resets: list[Conn] = []
+        self.callbacks: list[Callable[[], None]] = []  # a call has ended, or a lock is lost
+        self.logs: list[tuple[int, str, tuple[object, ...]]] = []
+
+        self.words: Iterator[int] = itertools.count(1)
+        self._nonce_base = secrets.token_urlsafe(12).encode()  # 16 characters
+        self._nonce_form = b"%b%d"
+        self._nonces = itertools.count(1)
+        self.grants: dict[int, Grant] = {}  # held locks, by token
+        self.lost: dict[Grant, None] = OrderedDict()  # their users may still release them, until their counts end
+        self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
+        self.calls: dict[Call, None] = {}  # all that begin() has started
+        self.routed: dict[Routed, None] = {}
+        self.lines: dict[bytes, Line] = {}
+        self.waiting_for_connection = Queue()
+        self.deliveries: dict[Delivery, None] = {}
+        self.releasing: dict[bytes, list[Request]] = {}  # the unanswered releases of each key, oldest first
+        self.hurried: dict[bytes, list[Delivery]] = {}  # the fast releases of each key that have not ended
+        self.keeps: dict[Keep, None] = {}
+        self._long_waits = LongWaits(self)
+        self.shortened = ShortenedLeases()
+
+        # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
+        self._ready = False
+        self._early: list[Callable[[float], None]] = []
+        self.timers.at(now + connect_timeout, self.get_ready)
+
+        self.dials_ended = 0
+        self.troubles = 0  # how often a connection was lost, fell silent or was redirected
+        self.pool = Pool(self, addresses, only_listed, now)
+
+    def log(self, level: int, message: str, *values: object) -> None:
+        self.logs.append((level, message, values))
+
+    @property
+    def idle(self) -> bool:
+        """Whether no call, release or renewal is under way."""
+        return not (self.calls or self.deliveries or self.keeps or self.closing)
+
+    def tick(self, now: float, until: float | None = None) -> None:
+        """Runs the timers that are due, or only those that were due at until."""
+        self.timers.run(now if until is None else until, now)
+
+    # Connections
+
+    def connected(
+        self, endpoint: Endpoint, attempt: int, peer: Address | None, secure: bool, now: float
+    ) -> Conn | None:
+        """Registers a new connection and sends the hello, unless the dial has timed out."""
+        if self.closed or attempt != endpoint.attempt or not endpoint.trying:
+            return None
+        conn = endpoint.conn = Conn(self, endpoint, peer, secure, now)
+        secret = endpoint.secret if endpoint.listed or secure else b""  # never in clear text after a redirect
+        conn.greet(wire.hello(self.name, secret), now)
+        return conn
+
+    def when_ready(self, run: Callable[[float], None], now: float) -> None:
+        if self._ready:
+            run(now)
+        else:
+            self._early.append(run)
+
+    def get_ready(self, now: float) -> None:
+        self._ready = True
+        while self._early:
+            self._early.pop()(now)
+
+    def connected_again(self, conn: Conn, after_outage: bool, now: float) -> None:
+        if self.lifelines:
+            self.lifelines.use(conn.address, False, now)  # a given address has its lifeline already
+            if after_outage:
+                self.lifelines.check(conn.address, now)
+        self.get_ready(now)
+        self.wake(now)
+        for delivery in list(self.deliveries):
+            delivery.connected(after_outage, now)
+        for keep in list(self.keeps):
+            keep.step(now)
+        if conn.keeps:
+            for grant in list(self.grants.values()):
+                grant.verify(conn, now)
+
+    def reconnected(self, address: Address, outage: float, now: float) -> None:
+        if self.lifelines:
+            self.lifelines.check(address, now)
+        if self.hook:
+            self.callbacks.append(functools.partial(self.hook.reconnected, address.text, outage))
+
+    def dial_ended(self, now: float) -> None:
+        if all(e.tried for e in self.pool.endpoints):
+            self.get_ready(now)
+
+    def wake(self, now: float) -> None:
+        """Resumes the calls that wait for a connection."""
+        for call in list(self.waiting_for_connection):
+            if call in self.waiting_for_connection:
+                call.route(now)
+
+    def remove(self, endpoint: Endpoint, now: float) -> None:
+        self.pool.remove(endpoint, now)
+        if self.lifelines:
+            self.lifelines.drop(endpoint.address)
+
+    # Grants and nonces
+
+    def tie_nonces(self) -> bytes:
+        """Begins all nonces with a tie, and returns it. That leaves 11 characters to count in (SPEC.md 4.10)."""
+        self._nonce_base, self._nonce_form = b"exit-" + self._nonce_base, b"%b%x"
+        return self._nonce_base
+
+    def nonce(self) -> bytes:
+        return self._nonce_form % (self._nonce_base, next(self._nonces))
+
+    def knows(self, token: int) -> bool:
+        """Whether a call has already received this grant."""
+        return token in self.grants or token in self._past
+
+    def forget(self, token: int) -> None:
+        """Removes a grant. Its token is remembered for a while, in case a server sends it twice."""
+        self.grants.pop(token, None)
+        self._past[token] = None
+        if len(self._past) > PAST_GRANTS:
+            self._past.popitem(last=False)
+
+    def untie(self, key: bytes, token: int, now: float) -> None:
+        if self.lifelines:
+            self.lifelines.owe(key, token)
+            self.lifelines.settle(now)
+
+    def released_on(self, key: bytes) -> Conn | None:
+        """Returns the connection on which an acquire follows an unanswered release of its key (SPEC.md 13.17)."""
+        for request in reversed(self.releasing.get(key, ())):
+            conn = request.conn
+            if conn.usable and not any(e.spare and e.address == conn.address for e in self.pool.endpoints):
+                return conn
+        return None
+
+    # Calls
+
+    def begin(self, call: Call, now: float) -> None:
+        if self.closing:
+            call.end(Closed("the client is closed"))
+        elif not call.done:
+            self.calls[call] = None
+            call.start(now)
+
+    def wait_began(self, since: float) -> None:
+        self._long_waits.began(since)
+
+    def stop_calls(self, now: float) -> None:
+        """Fails the calls that wait, and all later ones. Locks are still renewed and released."""
+        self.closing = True
+        for call in reversed(list(self.calls)):  # the youngest first, or each would be sent when its turn comes
+            if not call.done:
+                call.give_up(Closed, "the client was closed", now)
+
+    def begin_close(self, now: float) -> None:
+        """Stops the calls, and reports the locks as lost. Their releases are still sent (SPEC.md 13.31)."""
+        self.stop_calls(now)
+        for grant in reversed(list(self.grants.values())):  # a resumed lock before its claim
+            grant.client_closes(now)
+
+    @property
+    def flushing(self) -> bool:
+        """Whether closing should wait for the answer to a release, a cancel or an untie. The process may exit next."""
+        if self.lifelines and self.lifelines.untying:
+            return True
+        return any(not delivery.owed for delivery in self.deliveries)
+
+    def has_outstanding(self, now: float) -> bool:
+        """Whether a release or the end of the process can still free a lock before its lease does (SPEC.md 13.31)."""
+        # A cancel counts too: a server may have granted its acquire.
+        if self.grants or any(not delivery.owed or now < delivery.expires for delivery in self.deliveries):
+            return True
+        while self.lost:
+            grant = next(iter(self.lost))
+            # A grant that is marked as released may belong to a caller that has yet to post its release.
+            if self.lifelines or grant.released or not grant.dropped:
+                return True
+            del self.lost[grant]  # nobody can release it, and a closed client asks again at each step
+        return False
+
+    def close(self, now: float) -> None:
+        """Fails every call. The driver should still flush the connections."""
+        if self.closed:
+            return
+        self.stop_calls(now)
+        self.closed = True
+        if self.lifelines:
+            self.lifelines.close()
+        calls: list[Call] = [*self.deliveries, *self.keeps]
+        for call in calls:
+            call.end(Closed("the client was closed", may_have_happened=True))
+        for grant in list(self.grants.values()):
+            grant.end(CLIENT_CLOSED)

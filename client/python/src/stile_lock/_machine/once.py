@@ -1,0 +1,238 @@
+"""Which call of once runs the job of a period (SPEC.md 13.23). Times of the wall clock are seconds since 1970."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime, tzinfo
+from typing import Literal
+
+from .._errors import LeaseLost, NotGranted, Undelivered, Unsupported
+from . import wire
+from .acquire import Acquire, InternalAcquire
+from .call import Pause
+from .grant import Delivery, Finish, Keep
+from .periods import CLOCKS_DIFFER, length_of, period_end
+from .query import Holder, Look
+from .route import RETRY_FOR
+from .script import Script, ScriptHost, Steps
+
+GUARANTEED_LEASE = 60.0  # every server allows leases of this length
+FAR_OFF = 30.0  # a record whose clock differs by more is reported
+MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
+LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
+AFTER_TRY = 0.02  # a free key may be reserved for a moment
+
+_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
+
+
+@dataclass(frozen=True)
+class OnceResult:
+    """What became of a call of run_once. It is true if the work ran here."""
+
+    status: Literal["ran", "skipped", "busy"]
+    """skipped: a record says that the period is done. busy: the key is held, and there is no such record."""
+    by: str | None = None
+    """If skipped: the name of the client that did the work, when it was done, and the end of its period."""
+    at: datetime | None = None
+    until: datetime | None = None
+
+    def __bool__(self) -> bool:
+        return self.status == "ran"
+
+
+def read_record(value: bytes) -> OnceResult | None:
+    kind, *fields = value.decode("utf-8", "replace").split(" ")
+    named = {name: text for name, _, text in (field.partition("=") for field in fields)}
+    at, until = named.get("at", ""), named.get("until", "")
+    if kind == "once" and "by" in named and _TIME.fullmatch(at) and _TIME.fullmatch(until):
+        with contextlib.suppress(ValueError):
+            return OnceResult("skipped", named["by"], datetime.fromisoformat(at), datetime.fromisoformat(until))
+    return None
+
+
+def write_record(until: float, at: float, by: bytes) -> bytes:
+    times = (_write_time(datetime.fromtimestamp(t, UTC)).encode() for t in (until, at))
+    return b"once until=%b at=%b by=%b" % (*times, by)
+
+
+def _write_time(time: datetime) -> str:
+    return time.isoformat(timespec="milliseconds")[:23] + "Z"
+
+
+class OnceCall(Script):
+    """Ends with the lock of the key, or with the reason why the work does not run here."""
+
+    def __init__(
+        self,
+        machine: ScriptHost,
+        key: bytes,
+        period: float | str,
+        zone: tzinfo | None,
+        wait: float,
+        lease_ms: int,
+        share: int,
+        offset: float,
+        on_lost: Callable[[], None] | None,
+    ) -> None:
+        """offset is the wall clock minus the machine's clock."""
+        super().__init__(machine)
+        self._key, self._period, self._zone, self._wait = key, period, zone, wait
+        self._lease_ms, self._share, self._offset, self._on_lost = lease_ms, share, offset, on_lost
+        self._records = share == 1  # a record would stop the other holders of a share
+        self._start = self._until = 0.0  # of the period; only a duration needs its start
+        self._clocks_differ = False
+        self.result = OnceResult("busy")
+
+    @property
+    def _wall(self) -> float:
+        return self._now + self._offset
+
+    def _run(self) -> Steps:
+        began, self._start = self._now, self._wall
+        self.waits_since = began
+        self._until = self._end_from(self._start)
+        half = (self._until - self._wall) / 2
+        wait = min(self._wait, half)
+        try:
+            if self._records:
+                yield from self._by_record(wait)
+        except Unsupported:
+            self._records = False
+        if not self._records:
+            retry_for = RETRY_FOR if self.machine.retry_for is None else self.machine.retry_for
+            yield from self._by_lease(wait, began + min(retry_for, half - wait))
+        if self.grants:
+            self._granted()
+            yield from self._check_maximum()
+            self.result = OnceResult("ran")
+
+    def _end_from(self, start: float) -> float:
+        if isinstance(self._period, str):
+            return period_end(self._period, self._zone, start)
+        return math.ceil((start + self._period) * 1000) / 1000
+
+    def _granted(self) -> None:
+        """A wait must not shorten a duration, and the time that grants take must not add up over the periods."""
+        if not isinstance(self._period, str):
+            grant_takes = min(self._period / 100, MAX_GRANT_TAKES)
+            self._until = self._end_from(max(self._start, self._wall - grant_takes))
+        else:  # the record of a machine whose clock is ahead ends early, so the horizon applies again
+            self._until = self._end_from(self._wall)
+
+    def _acquire(self, wait: float) -> Steps:
+        wait_ms = max(wire.milliseconds(wait), 0) or wire.NO_QUEUE
+        call = Acquire(self.machine, self._key, wait_ms, self._lease_ms, True, None, self._on_lost, self._share)
+        return self._hold(call.serve(self))
+
+    def _by_record(self, wait: float) -> Steps:
+        ends = self._now + wait
+        horizon = self._wall + (CLOCKS_DIFFER if isinstance(self._period, str) else wait)
+        refusals = 0
+        while not self.grants:
+            over, look = self._now >= ends, Look(self.machine, self._key)
+            yield look
+            if look.holder and (record := read_record(look.holder.value)) is not None and record.until:
+                until = record.until.timestamp()
+                self._compare_clocks(record.by, until, look.holder.expires_in)
+                if until > horizon:
+                    self._compare_periods(record, look.holder.token)
+                    self.result = record
+                    return
+                self._start = max(self._start, until)
+                yield from self._remove(look.holder, until)
+            elif look.holder and over:
+                return
+            else:
+                try:
+                    yield from self._acquire(min(ends - self._now, LOOK_EVERY))
+                except NotGranted:
+                    if over:
+                        refusals += 1
+                        if refusals * AFTER_TRY > RETRY_FOR:
+                            raise
+                        yield Pause(self.machine, AFTER_TRY, None)
+
+    def _compare_clocks(self, by: str | None, until: float, lease: float) -> None:
+        """The server counts the record's lease on its own clock."""
+        longer = lease - (until - self._wall)
+        if abs(longer) <= FAR_OFF or self._clocks_differ:
+            return
+        self._clocks_differ = True
+        self.warn(
+            "once %s: the clock of this machine or of %s is off by %.0f s%s: check the time on both machines",
+            wire.show(self._key),
+            by,
+            abs(longer),
+            ", or the servers were away for so long" if longer > 0 else "",
+        )
+
+    def _compare_periods(self, record: OnceResult, token: int) -> None:
+        """Warns of a record that this call's period can't have written. Both of its times are the writer's."""
+        assert record.at
+        assert record.until
+        try:
+            latest = self._end_from(record.at.timestamp() + CLOCKS_DIFFER)
+        except (OSError, OverflowError, ValueError):  # the time lies at an end of the calendar
+            return
+        if record.until.timestamp() <= latest:
+            return
+        self.warn(
+            "once %s: the job is skipped by the record of a longer period, or of another time zone, until %s. "
+            "To end that record, run: stile release --token %d -- '%s'",
+            wire.show(self._key),
+            _write_time(record.until),
+            token,
+            self._key.decode(errors="backslashreplace").replace("'", r"'\''"),
+        )
+
+    def _remove(self, record: Holder, until: float) -> Steps:
+        """Ends the record of an earlier period on time. An outage may have added to its lease."""
+        yield Pause(self.machine, until - self._wall, None)
+        with contextlib.suppress(LeaseLost, Undelivered):  # the next look tells what is left
+            yield Delivery(self.machine, b"R", self._key, record.token, b"", None)
+
+    def _by_lease(self, wait: float, retry_until: float) -> Steps:
+        """The wait is for other machines. It must not cut short the search for a server."""
+        while not self.grants:
+            try:
+                yield from self._acquire(wait)
+            except NotGranted as error:
+                if not error.unserved:
+                    return
+                if self._now >= retry_until:
+                    raise
+
+    def _check_maximum(self) -> Steps:
+        """Acquiring a key reveals the servers' longest lease. With the job's key, a crash would leave that held."""
+        needed = self._until - self._wall
+        needed = min(needed, length_of(self._period) if isinstance(self._period, str) else self._period)
+        if needed <= GUARANTEED_LEASE:
+            return
+        # A share leaves no record, so the account's max-hold applies, from which #max is exempt.
+        suffix, limits = (b"#max", "max-lease") if self._share == 1 else (b"#hold", "max-lease and max-hold")
+        asked, key, ms = self._now, self._key[: 255 - len(suffix)] + suffix, wire.milliseconds(needed)
+        try:
+            yield (probe := InternalAcquire(self.machine, key, 0, ms, share=0))
+        except Unsupported:  # without readers, only a key that nobody uses again is in nobody's way
+            key = b"%b#%d" % (self._key[:234], self.grants[0].token)
+            yield (probe := InternalAcquire(self.machine, key, 0, ms))
+        assert probe.grant
+        probe.grant.release(probe.grant.delivery(), self._now)
+        if probe.grant.lease + self._now - asked < needed - 0.001:
+            raise ValueError(
+                f"the period needs a lease of {needed:.0f} s, but the servers let a key be held for "
+                f"{probe.grant.lease:.0f} s at most: raise their --max-lease or the account's {limits}"
+            )
+
+    def finish(self, wall: float, now: float) -> Keep | None:
+        """Returns the last request for the lock after the work has succeeded, or None if the period is over."""
+        left = self._until - wall
+        if left < 0.001:
+            return None
+        if not self._records:
+            return Keep(self.grants[0], wire.milliseconds(left), None)
+        return Finish(self.grants[0], now + left, write_record(self._until, wall, self.machine.name))

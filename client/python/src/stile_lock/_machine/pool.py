@@ -1,0 +1,177 @@
+"""The connections of a client: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9)."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from .address import Address
+from .conn import SECRET_REFUSED, Conn
+from .endpoint import Endpoint, EndpointHost
+from .further import Annex
+
+MAX_UNLISTED = 16
+FORWARD_ADVICE = "If clients can't reach each node directly, connect them to stiled --listen-forward"
+
+_NONE_FAILED: frozenset[Address] = frozenset()  # shared, since the first connection serves most requests
+
+
+class Redirect(NamedTuple):
+    sender: str
+    to: str
+    secure: bool
+    target: Address | None = None
+    refusal: str = ""  # why it was not followed
+
+
+class Pool:
+    def __init__(self, machine: EndpointHost, addresses: Iterable[Address], only_listed: bool, now: float) -> None:
+        self._machine, self._only_listed = machine, only_listed
+        self.cursor = 0
+        self._redirect: Redirect | None = None  # the latest one
+        self._annexes: dict[Address, Annex] = {}
+        listed = list(dict.fromkeys(addresses))
+        if len(listed) == 1:
+            listed *= 2  # so that a call has somewhere to go when one connection ends
+        self.endpoints = [Endpoint(machine, a, True, now) for a in listed]
+        for endpoint in self.endpoints:
+            endpoint.start(now)
+
+    def reasons(self, own: dict[str, str]) -> str:
+        """Lists the state of each address, for an error message."""
+        all_of_them = {e.address.text: e.reason() for e in self.endpoints} | own
+        last = self._redirect
+        if last and all_of_them.get(last.sender, "").startswith(("redirects", "connected; redirects")):
+            why = last.refusal or self._why_unusable(last)
+            if why:
+                text = f"redirects to {last.to}, but the client can't use that redirect: {why}"
+                all_of_them[last.sender] = f"{text}. {FORWARD_ADVICE}"
+        return "; ".join(f"{address}: {reason}" for address, reason in all_of_them.items())
+
+    def _why_unusable(self, redirect: Redirect) -> str:
+        """Says why a redirect that was followed leads to no server, in the words of SPEC.md 13.9."""
+        targets = [e for e in self.endpoints if e.address == redirect.target]
+        if any(e.conn and e.conn.live for e in targets):
+            return ""
+        if not redirect.secure and any(not e.listed and SECRET_REFUSED in e.why for e in targets):
+            return "without TLS, the secret is sent only to addresses that the client was given"
+        return "there is no connection to that address"
+
+    def refuses_secret(self) -> bool:
+        return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
+
+    # The rotation
+
+    def rotation(self) -> Iterator[tuple[Endpoint, Conn]]:
+        """The usable connections from the cursor on, spares last."""
+        order = self.endpoints[self.cursor :] + self.endpoints[: self.cursor]
+        for spare in (False, True):
+            for endpoint in order:
+                if endpoint.spare == spare and endpoint.conn and endpoint.conn.usable:
+                    yield endpoint, endpoint.conn
+
+    def pass_cursor(self, conn: Conn) -> None:
+        for place, endpoint in enumerate(self.endpoints):
+            if endpoint.conn is conn:
+                self.cursor = (place + 1) % len(self.endpoints)
+                return
+
+    def annex(self, conn: Conn) -> Annex:
+        """The further connections to the address of conn."""
+        annex = self._annexes.get(conn.address)
+        if annex is None:
+            homes = [e for e in self.endpoints if e.address == conn.address]
+            home = homes[0] if homes else Endpoint(self._machine, conn.address, False, 0.0)
+            annex = self._annexes[conn.address] = Annex(self._machine, home)
+        return annex
+
+    # Redirects
+
+    def follow(self, conn: Conn, text: bytes, now: float) -> Endpoint | None:
+        """Finds the endpoint that a redirect names, and dials it; None if it is refused. Its sender becomes a spare."""
+        for endpoint in self.endpoints:
+            if endpoint.address == conn.address:
+                endpoint.spare = True
+                endpoint.schedule_removal(now)
+        redirect = Redirect(conn.address.text, text.decode("utf-8", "backslashreplace"), conn.secure)
+        try:
+            address = Address(text.decode("utf-8", "surrogateescape"))
+            if address.ip and address.ip.is_unspecified:
+                raise ValueError("it is the unspecified address")
+            if address in (conn.address, conn.peer):
+                raise ValueError("it leads back to the server that sent it")
+            if address.loopback and not (conn.peer and conn.peer.loopback):
+                raise ValueError("it is a loopback address of another machine")
+            target = self._named(address, now)
+        except ValueError as why:
+            self._machine.log(logging.WARNING, "%s: redirect to %r refused: %s", conn.address.text, text, why)
+            self._redirect = redirect._replace(refusal=str(why))
+            return None
+        self._redirect = redirect._replace(target=address)
+        if target.conn is None:
+            target.demand(now)
+        return target
+
+    def _named(self, address: Address, now: float) -> Endpoint:
+        same = [e for e in self.endpoints if e.address == address]
+        for endpoint in same:
+            endpoint.named()
+        if same:
+            return next((e for e in same if e.conn), same[0])
+        if self._only_listed:
+            raise ValueError("it is not among the addresses that the client was given")
+        if sum(not e.listed for e in self.endpoints) >= MAX_UNLISTED:
+            raise ValueError(f"{MAX_UNLISTED} addresses that the client was not given are in use already")
+        endpoint = Endpoint(self._machine, address, False, now)
+        self.endpoints.append(endpoint)
+        endpoint.schedule_removal(now)
+        return endpoint
+
+    def remove(self, endpoint: Endpoint, now: float) -> None:
+        place = self.endpoints.index(endpoint)
+        del self.endpoints[place]
+        if self.cursor > place:
+            self.cursor -= 1
+        self.cursor %= len(self.endpoints)
+        annex = self._annexes.pop(endpoint.address, None)
+        for conn in [endpoint.conn, *(annex.conns if annex else ())]:
+            if conn:
+                conn.fail("dropped: it has not served for 30 seconds", now)
+
+
+class Turns:
+    """Chooses connections for a release, keep or cancel, so that every node gets its turn (SPEC.md 13.4)."""
+
+    def __init__(self, pool: Pool, needs: bytes = b"") -> None:
+        """needs is a profile that the server must have."""
+        self._pool, self._needs = pool, needs
+        self._failed = _NONE_FAILED
+        self.target: Endpoint | None = None  # where a redirect leads
+
+    def failed(self, conn: Conn) -> None:
+        self._failed |= {conn.address}
+
+    def redirected(self, conn: Conn, address: bytes, now: float) -> None:
+        self.failed(conn)
+        self.target = self._pool.follow(conn, address, now)
+
+    def suits(self, conn: Conn) -> bool:
+        return conn.usable and (not self._needs or self._needs in conn.profiles)
+
+    def choose(self, origin: Conn | None, now: float) -> Conn | None:
+        """Prefers the target of a redirect, then the origin of the grant, then the order of the rotation."""
+        if origin and not self._failed and not self.target and self.suits(origin):
+            return origin
+        target = self.target.conn if self.target else None
+        conns = [c for c in (target, origin, *(c for _, c in self._pool.rotation())) if c and self.suits(c)]
+        conn = next((c for c in conns if c.address not in self._failed), None)
+        if conn is None:
+            self._failed = _NONE_FAILED
+            for endpoint in self._pool.endpoints:
+                if endpoint.conn is None:
+                    endpoint.demand(now)
+            conn = conns[0] if conns else None
+        if conn and conn is target:
+            self.target = None
+        return conn

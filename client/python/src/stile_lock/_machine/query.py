@@ -1,0 +1,133 @@
+"""Who holds a key, at once or after each change (SPEC.md 13.20)."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass, field
+
+from .._errors import NoActive, NoConnection, Refused, StileError, Unsupported
+from . import wire
+from .call import Pause, refused
+from .conn import Conn, Request
+from .holding import parse_holding
+from .route import NOT_SERVING, Routed
+from .script import Script, ScriptHost, Steps
+
+WATCH_WAIT_MS = 30_000  # so that a request whose watcher has left ends
+WATCH_PAUSE_MIN, WATCH_PAUSE_MAX = 0.05, 1.0
+
+
+@dataclass(frozen=True)
+class Holder:
+    """Who held a key a moment ago; of several holders, the oldest."""
+
+    token: int
+    value: bytes
+    """What the holder passed as value, or b"" for none."""
+    expires_in: float
+    """The seconds that were left of its lease."""
+    holders: int
+    by: str | None = field(default=None, compare=False)
+    """The name that the holder's client gave itself. Like the next two, it is None if the server did not tell."""
+    held_for: float | None = field(default=None, compare=False)
+    """The seconds for which it has held the key."""
+    waiting: int | None = field(default=None, compare=False)
+    """How many acquires wait for the key."""
+
+    @property
+    def text(self) -> str:
+        """The value as UTF-8, with U+FFFD for what is not valid."""
+        return self.value.decode(errors="replace")
+
+
+class Ask(Routed):
+    """A request that may be sent again freely."""
+
+    machine: ScriptHost
+
+    def __init__(self, machine: ScriptHost, key: bytes, needs: bytes, line: bytes, token: int = 0) -> None:
+        super().__init__(machine, key, frozenset([needs]), None)
+        self._text, self._token = line, token
+
+    def _send(self, conn: Conn, now: float) -> None:
+        self._asking(conn)
+        self._request = conn.send(self._text[:1], self.key, self._text, self, now, self._token)
+
+    def _served(self, request: Request, answer: wire.Answer, now: float) -> StileError | None:
+        raise NotImplementedError
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if request is not self._request:
+            return
+        self._request = None
+        if answer.op == request.op or answer.code == "not-held":
+            self._finish(self._served(request, answer, now), now)
+        elif answer.op == b"M" or answer.code in NOT_SERVING:
+            self._not_served(request, answer, now)
+        elif answer.code == "unknown-op" and b"value" in self._needs:
+            self._value_refused(request, answer, now)
+        elif answer.code == "unknown-op":
+            self._lacks(self._needs, now)
+        else:
+            self._fail(refused(answer, self._name), now)
+
+    def dropped(self, request: Request, reason: str, now: float) -> None:
+        if request is self._request:
+            self._note(request.conn, reason)
+            self._move_on(request, now)
+
+    def silent(self, request: Request, now: float) -> None:
+        self.dropped(request, "silent", now)
+
+
+class Look(Ask):
+    """Asks who holds a key: at once, or when the holder is another than the token known, where 0 is none."""
+
+    verb = "holder"
+
+    def __init__(self, machine: ScriptHost, key: bytes, known: int | None = None) -> None:
+        line = wire.who(key, 0, wire.NO_QUEUE) if known is None else wire.who(key, known, WATCH_WAIT_MS)
+        super().__init__(machine, key, b"value", line)
+        self.holder: Holder | None = None
+
+    def _served(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if answer.token:
+            holding = parse_holding(answer.line)
+            facts = holding.facts() if holding else (None, None, None)
+            self.holder = Holder(answer.token, answer.value, answer.lease_ms / 1000, answer.holders, *facts)
+
+
+class Change(Script):
+    """Waits for a holder other than the token known, through outages of any length."""
+
+    def __init__(self, machine: ScriptHost, key: bytes, known: int | None) -> None:
+        super().__init__(machine)
+        self._key, self.token = key, known
+        self.holder: Holder | None = None
+
+    def _run(self) -> Steps:
+        known, pause = self.token, WATCH_PAUSE_MIN
+        warned: set[bool] = set()  # of an outage, and of missing values
+        while self.token == known:
+            look = Look(self.machine, self._key, known)
+            try:
+                yield look
+            except (NoConnection, NoActive, Refused, Unsupported) as error:
+                if not self._may_pass(error):
+                    raise
+                if isinstance(error, Unsupported) not in warned:
+                    warned.add(isinstance(error, Unsupported))
+                    self.machine.log(logging.WARNING, "a watch is interrupted, and goes on: %s", error)
+                yield Pause(self.machine, pause, None)
+                pause = min(2 * pause, WATCH_PAUSE_MAX)
+            else:
+                self.holder, self.token = look.holder, look.holder.token if look.holder else 0
+                pause = WATCH_PAUSE_MIN
+                warned.clear()
+
+    def _may_pass(self, error: StileError) -> bool:
+        if isinstance(error, Unsupported):
+            return error._may_pass
+        if isinstance(error, Refused):
+            return error.code in ("queue-full", "limit", "over-quota")
+        return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()
