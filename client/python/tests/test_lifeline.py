@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import random
 import re
+import threading
 
 import pytest
 from world import World
@@ -42,7 +43,9 @@ class Tied(World):
         self.probe_answer = probe_answer
         self.probes: list[Link] = []
         self.links: list[Link] = []
-        self.lifelines = self.machine.lifelines = Lifelines(self.machine, b"exit-tie", 1500, self.dial)
+        self.lifelines = self.machine.lifelines = Lifelines(
+            self.machine, b"exit-tie", 1500, self.dial, threading.RLock()
+        )
         self.lifelines.use(Address("s1:1"), True, self.now)
         self.run(0)
         if self.links:

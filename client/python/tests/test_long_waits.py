@@ -76,6 +76,7 @@ def test_many_waits_ask_for_ten_keys() -> None:
 )
 def test_only_the_token_proves_the_own_process(held: str, holder: str, ending: str) -> None:
     world = World("s1:1")
+    world.machine.default_name = default_name()
     world.hold(held)
     world.servers["s1:1"].on.update(A=None, W="W door " + holder.replace("NAME", default_name().decode()))
     world.acquire()

@@ -5,7 +5,10 @@ from __future__ import annotations
 import ast
 import graphlib
 import importlib.util
+import re
 from pathlib import Path
+
+import pytest
 
 import stile_lock
 
@@ -29,3 +32,35 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
     order = list(graphlib.TopologicalSorter({module: imports_of(module) for module in FILES}).static_order())
     layers = ["_machine.conn", "_machine.grant", "_machine.machine", "_driver.driver"]
     assert sorted(layers, key=lambda name: order.index(f"stile_lock.{name}")) == layers
+
+
+VALUES = {f"stile_lock.{name}" for name in ("_errors", "_events", "_holder", "_once", "_private")}
+PURE = "__future__ bisect collections collections.abc contextlib copy dataclasses datetime functools heapq ipaddress "
+PURE += "itertools logging math random re secrets typing"
+
+
+def folder(name: str) -> set[str]:
+    modules = {module for module in FILES if module.startswith(f"stile_lock.{name}.")}
+    assert modules
+    return modules
+
+
+def test_the_machine_has_no_sockets_threads_or_clock() -> None:
+    pure = folder("_machine") | VALUES
+    for module in pure:
+        assert imports_of(module) - pure <= set(PURE.split()), module
+        assert not re.search(r"\.(now|utcnow|today)\(|\b(open|print)\(|logging\.[a-z]", FILES[module].read_text()), (
+            module
+        )
+
+
+def test_the_driver_does_not_import_the_api() -> None:
+    below = folder("_driver") | folder("_machine") | VALUES
+    for module in folder("_driver"):
+        assert imports_of(module) & FILES.keys() <= below, module
+
+
+@pytest.mark.parametrize("name", ["_base.Detached", "_events.Event", "_holder.Holder", "_once.OnceResult"])
+def test_a_value_keeps_the_name_that_its_pickles_have(name: str) -> None:
+    module, kind = name.split(".")
+    assert getattr(stile_lock, kind).__module__ == f"stile_lock.{module}"

@@ -11,7 +11,6 @@ from . import _python_version, fence  # noqa: F401 (the check must come before t
 from ._aio import AsyncClient, AsyncLock, AsyncLockSet
 from ._base import Detached
 from ._client import Client, Lock, LockSet
-from ._driver.hook import Event
 from ._errors import (
     AlreadyResumed,
     Closed,
@@ -27,9 +26,10 @@ from ._errors import (
     Undelivered,
     Unsupported,
 )
+from ._events import Event
+from ._holder import Holder
 from ._keys import key_of
-from ._machine.once import OnceResult
-from ._machine.query import Holder
+from ._once import OnceResult
 
 __all__ = [
     "AlreadyResumed",

@@ -20,13 +20,14 @@ from typing import Any, NamedTuple, NoReturn, Self
 
 from ._driver import fork
 from ._driver.driver import Driver
-from ._driver.hook import Event, Hook
+from ._driver.hook import Hook
 from ._driver.interrupt import is_interrupt
 from ._driver.log import Log
 from ._driver.runtime import monotonic
 from ._driver.settings import Secret, Settings
 from ._environment import read_environment
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, StileError, Unsupported
+from ._events import Event
 from ._machine import wire
 from ._machine.acquire import ANSWER_GRACE
 from ._machine.address import parse_addresses

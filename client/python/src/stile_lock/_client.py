@@ -42,13 +42,14 @@ from ._frameworks import template
 from ._frameworks.current import current, holding
 from ._frameworks.registration import warn_of_order
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
+from ._holder import Holder
 from ._job import Job
 from ._machine.call import Call, Pause
 from ._machine.grant import Grant, Keep
-from ._machine.once import OnceResult
-from ._machine.query import Change, Holder, Look
+from ._machine.query import Change, Look
 from ._machine.resume import Resume
 from ._machine.several import AcquireAll
+from ._once import OnceResult
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import Unfinished, check_result, check_synchronous
 

@@ -11,11 +11,12 @@ from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from ._base import RELEASE_WAIT, BaseClient, Detached
 from ._driver.driver import Driver
-from ._driver.hook import Event, Hook, Tenure
+from ._driver.hook import Hook, Tenure
 from ._driver.interrupt import Guarded
 from ._driver.loan import Releasing
 from ._driver.runtime import Waiter, monotonic
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
+from ._events import Event
 from ._frameworks.reentry import Reentries, note, noted_lock
 from ._frameworks.span import Span
 from ._frameworks.transaction import Transaction, transaction_of

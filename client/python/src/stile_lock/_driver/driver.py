@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import contextlib
 import functools
@@ -24,6 +25,7 @@ from .._machine.endpoint import Endpoint
 from .._machine.lifeline import Lifelines
 from .._machine.machine import Machine
 from .._machine.timers import NEVER
+from .._private import require
 from .dial import Dialler, clear_tls_error, explain, reset
 from .hook import Hook
 from .interrupt import is_interrupt
@@ -78,15 +80,17 @@ class Driver:
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
         self._lend_from = 0.0
         self._rung: Attempt | None = None  # its caller was woken from the last loan
+        name = default_name()
         self.machine = Machine(
             settings.addresses,
             monotonic(),
-            settings.name or default_name(),
+            settings.name or name,
             settings.only_listed,
             settings.retry_for,
             connect_timeout=settings.connect_timeout,
         )
-        self.machine.hook = hook
+        self.machine.hook = self._hook = hook
+        self.machine.default_name = name
         self._lines, self._events = BackgroundQueue(), BackgroundQueue()  # a blocked log must hold up no event
         self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
         with contextlib.ExitStack() as undo:  # the process may have run out of descriptors or threads
@@ -115,7 +119,9 @@ class Driver:
     def _start_lifelines(self, delay_ms: int) -> None:
         machine = self.machine
         self._lifeline_sockets = LifelineSockets(self._dialler, self._selector)
-        machine.lifelines = Lifelines(machine, machine.tie_nonces(), delay_ms, self._lifeline_sockets.dial)
+        require("Python", _thread, "RLock")
+        arming = _thread.RLock()  # gevent does not replace this kind
+        machine.lifelines = Lifelines(machine, machine.tie_nonces(), delay_ms, self._lifeline_sockets.dial, arming)
         for address in self._settings.addresses:
             machine.lifelines.use(address, True, monotonic())
 
@@ -123,8 +129,8 @@ class Driver:
         """Gives the client's log and hook the queues of this driver."""
         self.log.queue, self.log.must_queue = self._lines, self.needs_this_thread
         self.log.repeats.set_timer = self._report_repeats_at
-        if self.machine.hook:
-            self.machine.hook.queue = self._events
+        if self._hook:
+            self._hook.queue = self._events
 
     def when_reported(self, notify: Callable[[], None]) -> float:
         """Has notify called after the present events and lines. Returns how long to wait for that, which may be 0."""

@@ -7,12 +7,12 @@ import logging
 from collections.abc import Callable
 from typing import Protocol
 
-from .._driver.hook import Tenure
 from .._errors import Closed, Forbidden, LeaseLost, Undelivered, Unsupported
 from . import wire
 from .call import Call, CallHost, refused
 from .conn import Conn, Request
 from .endpoint import RECONNECT_EVERY, retry_pause
+from .events import Tenure
 from .order import Line
 from .pool import Turns
 from .shortened import ShortenedLeases, with_length

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import _thread
 import logging
 import secrets
 from collections import deque
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
-from .._private import require
 from . import wire
 from .address import Address
 from .endpoint import RECONNECT_EVERY
@@ -51,18 +49,28 @@ class Link(Protocol):
     def reset(self) -> None: ...
 
 
+class Mutex(Protocol):
+    """A reentrant lock of the driver's threads."""
+
+    def acquire(self, blocking: bool, /) -> bool: ...
+    def release(self) -> None: ...
+    def __enter__(self) -> object: ...
+    def __exit__(self, kind: Any, error: Any, traceback: Any, /) -> None: ...
+
+
 class Lifelines:
     """The lifelines of one client, and the unties that it owes. Only `owe` may be called from another thread."""
 
-    def __init__(self, host: Host, tie: bytes, delay_ms: int, dial: Callable[[Lifeline, float], None]) -> None:
+    def __init__(
+        self, host: Host, tie: bytes, delay_ms: int, dial: Callable[[Lifeline, float], None], arming: Mutex
+    ) -> None:
         """dial leads to one call of Lifeline.connected or Lifeline.lost."""
         self.host, self.tie, self.delay_ms, self.dial = host, tie, delay_ms, dial
         self.owed: dict[tuple[bytes, int], None] = {}  # keys and tokens
         self._lines: dict[Address, Lifeline] = {}
         self._indirect: set[Address] = set()  # enough tries would find a port that matches by chance
         self._closed = self._warned = False
-        require("Python", _thread, "RLock")
-        self._arming = _thread.RLock()  # gevent does not replace this kind
+        self._arming = arming
 
     @property
     def expect_answers(self) -> bool:

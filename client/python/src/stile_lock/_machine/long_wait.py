@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 
-from .._driver.settings import default_name
 from . import wire
 from .acquire import Acquire, AcquireHost
 from .conn import Owner, Request
@@ -66,6 +65,6 @@ class Inquiry(Owner):
         grant, hint = call.machine.grants.get(answer.token), ""
         if grant and grant.key == call.key:
             hint = "; the holder is this process"
-        elif holding.name == default_name():  # containers may repeat a host's name and a process id
+        elif holding.name == call.machine.default_name:  # containers may repeat a host's name and a process id
             hint = "; the holder has the name of this process"
         call.machine.log(logging.WARNING, "still waiting for %s: %s%s", wire.show(call.key), holding, hint)

@@ -13,13 +13,13 @@ import secrets
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 
-from .._driver.hook import Hook
 from .._errors import Closed
 from . import wire
 from .address import Address
 from .call import Call
 from .conn import Conn, Request
 from .endpoint import CONNECT_TIMEOUT, Endpoint
+from .events import Hook
 from .further import Queue
 from .grant import CLIENT_CLOSED, Delivery, Grant, Keep
 from .lifeline import Lifelines
@@ -35,6 +35,7 @@ PAST_GRANTS = 1024
 
 class Machine:
     hook: Hook | None = None
+    default_name = b"stile-python"  # that of any client of this process which has no name of its own
     lifelines: Lifelines | None = None  # they are told which addresses are in use
 
     def __init__(

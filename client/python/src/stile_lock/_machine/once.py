@@ -6,17 +6,17 @@ import contextlib
 import math
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
-from typing import Literal
 
 from .._errors import LeaseLost, NotGranted, Undelivered, Unsupported
+from .._holder import Holder
+from .._once import OnceResult
 from . import wire
 from .acquire import Acquire, InternalAcquire
 from .call import Pause
 from .grant import Delivery, Finish, Keep
 from .periods import CLOCKS_DIFFER, length_of, period_end
-from .query import Holder, Look
+from .query import Look
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
 
@@ -27,21 +27,6 @@ LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
-
-
-@dataclass(frozen=True)
-class OnceResult:
-    """What became of a call of run_once. It is true if the work ran here."""
-
-    status: Literal["ran", "skipped", "busy"]
-    """skipped: a record says that the period is done. busy: the key is held, and there is no such record."""
-    by: str | None = None
-    """If skipped: the name of the client that did the work, when it was done, and the end of its period."""
-    at: datetime | None = None
-    until: datetime | None = None
-
-    def __bool__(self) -> bool:
-        return self.status == "ran"
 
 
 def read_record(value: bytes) -> OnceResult | None:
