@@ -38,7 +38,7 @@ def test_a_signal_handler_closes_at_each_point_of_a_block(node: Server, monkeypa
         until(lambda: driver._gone)
 
     monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.0001)
-    monkeypatch.setattr("stile_lock._machine.grant.RESEND", 0.005)
+    monkeypatch.setattr("stile_lock._machine.delivery.RESEND", 0.005)
     for number, limit in enumerate(limits("send", "prepare", "_read", "_expected", "_release")):
         close_at(limit, f"door/{number}")
         assert not node.is_held(f"door/{number}"), f"closed in {limit.hit}"

@@ -23,7 +23,7 @@ from test_fork import EVENTLET, GEVENT, in_child
 from test_hosts import ENVIRONMENT, run
 
 import stile_lock as stile
-from stile_lock._machine.grant import Keep
+from stile_lock._machine.keep import Keep
 from stile_lock._machine.warning import Repeats
 from stile_lock.testing import Server
 

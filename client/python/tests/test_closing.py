@@ -23,7 +23,7 @@ from test_values import served
 from world import World
 
 import stile_lock as stile
-from stile_lock._machine.grant import Finish
+from stile_lock._machine.record import Finish
 from stile_lock.testing import Server
 
 # In virtual time

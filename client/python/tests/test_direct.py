@@ -163,7 +163,7 @@ def at_line(number: int, act: Callable[[], None]) -> Iterator[list[str]]:
 @pytest.mark.parametrize("fast", [False, True])
 def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, handler: str, fast: bool) -> None:
     monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.001)
-    monkeypatch.setattr("stile_lock._machine.grant.RESEND", 0.005)
+    monkeypatch.setattr("stile_lock._machine.delivery.RESEND", 0.005)
     places = set()
 
     def act() -> None:

@@ -17,7 +17,7 @@ from stile_lock import _base
 from stile_lock._driver import dial as _dial
 from stile_lock._driver.driver import Driver
 from stile_lock._driver.loan import Acquiring
-from stile_lock._machine.grant import Keep
+from stile_lock._machine.keep import Keep
 from stile_lock.testing import Server
 
 

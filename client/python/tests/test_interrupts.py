@@ -81,7 +81,7 @@ def test_a_time_limit_at_the_end_of_a_block(
     stile_node: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, form: str
 ) -> None:
     monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.001)
-    monkeypatch.setattr("stile_lock._machine.grant.RESEND", 0.005)
+    monkeypatch.setattr("stile_lock._machine.delivery.RESEND", 0.005)
     kept: list[object] = []  # as a variable and a stored traceback do
 
     def in_a_thread(limit: Limit) -> None:

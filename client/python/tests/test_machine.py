@@ -7,8 +7,9 @@ from world import Answer, World
 
 from stile_lock import _errors as errors
 from stile_lock._machine.acquire import Acquire
-from stile_lock._machine.grant import Finish, Keep
+from stile_lock._machine.keep import Keep
 from stile_lock._machine.machine import PAST_GRANTS
+from stile_lock._machine.record import Finish
 
 
 def two(**options: float) -> World:

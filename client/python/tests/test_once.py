@@ -20,7 +20,7 @@ from table import Table
 from world import World
 
 import stile_lock as stile
-from stile_lock._machine.grant import Keep
+from stile_lock._machine.keep import Keep
 from stile_lock._machine.once import OnceCall, read_record, write_record
 from stile_lock._machine.periods import length_of, period_end
 from stile_lock._machine.wire import escape

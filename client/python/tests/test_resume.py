@@ -21,8 +21,9 @@ from test_values import begin, served
 from world import World
 
 import stile_lock as stile
-from stile_lock._machine.grant import Keep
-from stile_lock._machine.resume import Resume, Resumed, claim_key
+from stile_lock._machine.claim import Resumed, claim_key
+from stile_lock._machine.keep import Keep
+from stile_lock._machine.resume import Resume
 from stile_lock.testing import Server
 
 CLAIM = "door#resumed-101"

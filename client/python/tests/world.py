@@ -13,8 +13,10 @@ from stile_lock._machine.acquire import Acquire
 from stile_lock._machine.address import Address
 from stile_lock._machine.call import Call
 from stile_lock._machine.conn import Conn
+from stile_lock._machine.delivery import Delivery
 from stile_lock._machine.endpoint import Endpoint
-from stile_lock._machine.grant import Delivery, Grant, Keep
+from stile_lock._machine.grant import Grant
+from stile_lock._machine.keep import Keep
 from stile_lock._machine.machine import Machine
 
 WAY = 0.001  # of a line, in one direction

@@ -50,7 +50,8 @@ from ._holder import Holder
 from ._job import Job
 from ._loss import Loss
 from ._machine.call import Call, Pause
-from ._machine.grant import Grant, Keep
+from ._machine.grant import Grant
+from ._machine.keep import Keep
 from ._machine.query import Change, Look
 from ._machine.resume import Resume
 from ._machine.several import AcquireAll

@@ -31,8 +31,8 @@ from ._events import Event
 from ._machine import wire
 from ._machine.acquire import ANSWER_GRACE
 from ._machine.address import parse_addresses
+from ._machine.delivery import DELIVER_FOR
 from ._machine.endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
-from ._machine.grant import DELIVER_FOR
 from ._machine.once import OnceCall
 from ._machine.periods import NAMES, length_of, period_end
 from ._work import Unfinished

@@ -45,7 +45,8 @@ from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transac
 from ._holder import Holder
 from ._job import Job
 from ._machine.call import Call, Pause
-from ._machine.grant import Grant, Keep
+from ._machine.grant import Grant
+from ._machine.keep import Keep
 from ._machine.query import Change, Look
 from ._machine.resume import Resume
 from ._machine.several import AcquireAll

@@ -21,7 +21,8 @@ from ._frameworks.reentry import Reentries, note, noted_lock
 from ._frameworks.span import Span
 from ._frameworks.transaction import Transaction, transaction_of
 from ._machine import wire
-from ._machine.grant import Grant, Keep
+from ._machine.grant import Grant
+from ._machine.keep import Keep
 from ._machine.machine import Machine
 from ._work import spans_of
 

@@ -8,7 +8,7 @@ import time
 from ._driver.runtime import monotonic
 from ._errors import StileError
 from ._handle import BaseLock
-from ._machine.grant import Keep
+from ._machine.keep import Keep
 from ._machine.once import OnceCall
 
 NOT_RECORDED = "the job ran, but that is not recorded"

@@ -24,7 +24,8 @@ from .._machine import wire
 from .._machine.acquire import Acquire, needs_of
 from .._machine.call import Call
 from .._machine.conn import Conn
-from .._machine.grant import Delivery, Grant
+from .._machine.delivery import Delivery
+from .._machine.grant import Grant
 from .._machine.machine import Machine
 from .dial import clear_tls_error
 from .interrupt import is_interrupt

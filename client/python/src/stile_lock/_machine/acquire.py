@@ -11,7 +11,8 @@ from . import wire
 from .address import Address
 from .call import Call, refused
 from .conn import Conn, Owner, Request
-from .grant import Delivery, Grant, GrantHost
+from .delivery import Delivery
+from .grant import Grant, GrantHost
 from .holding import Holding, parse_holding
 from .order import Line, Place
 from .route import GOOD, HELD_BY_SERVER, NOT_SERVING, RETRY_FOR, Routed, RouteHost

@@ -18,10 +18,13 @@ from . import wire
 from .address import Address
 from .call import Call
 from .conn import Conn, Request
+from .delivery import Delivery
+from .effects import Effects
 from .endpoint import CONNECT_TIMEOUT, Endpoint
 from .events import Hook
 from .further import Queue
-from .grant import CLIENT_CLOSED, Delivery, Grant, Keep
+from .grant import CLIENT_CLOSED, Grant
+from .keep import Keep
 from .lifeline import Lifelines
 from .long_wait import LongWaits
 from .order import Line
@@ -33,7 +36,7 @@ from .timers import Timers
 PAST_GRANTS = 1024
 
 
-class Machine:
+class Machine(Effects):
     hook: Hook | None = None
     default_name = b"stile-python"  # that of any client of this process which has no name of its own
     lifelines: Lifelines | None = None  # they are told which addresses are in use
@@ -48,18 +51,11 @@ class Machine:
         rng: random.Random | None = None,
         connect_timeout: float = CONNECT_TIMEOUT,
     ) -> None:
+        super().__init__()
         self.name, self.retry_for, self.connect_timeout = name, retry_for, connect_timeout
         self.random = rng or random.Random()
         self.timers = Timers()
         self.closing = self.closed = False  # closing: only the locks that are held are still served
-
-        # Effects, for the driver.
-        self.lookups: list[tuple[Endpoint, int]] = []  # with the number of the try
-        self.dials: list[tuple[Endpoint, int, str, float]] = []  # also with the IP address and the limit in seconds
-        self.writes: dict[Conn, None] = {}  # connections with bytes in `out`
-        self.resets: list[Conn] = []
-        self.callbacks: list[Callable[[], None]] = []  # a call has ended, or a lock is lost
-        self.logs: list[tuple[int, str, tuple[object, ...]]] = []
 
         self.words: Iterator[int] = itertools.count(1)
         self._nonce_base = secrets.token_urlsafe(12).encode()  # 16 characters
@@ -87,9 +83,6 @@ class Machine:
         self.dials_ended = 0
         self.troubles = 0  # how often a connection was lost, fell silent or was redirected
         self.pool = Pool(self, addresses, only_listed, now)
-
-    def log(self, level: int, message: str, *values: object) -> None:
-        self.logs.append((level, message, values))
 
     @property
     def idle(self) -> bool:

@@ -14,9 +14,11 @@ from .._once import OnceResult
 from . import wire
 from .acquire import Acquire, InternalAcquire
 from .call import Pause
-from .grant import Delivery, Finish, Keep
+from .delivery import Delivery
+from .keep import Keep
 from .periods import CLOCKS_DIFFER, length_of, period_end
 from .query import Look
+from .record import Finish
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
 

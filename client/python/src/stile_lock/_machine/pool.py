@@ -4,25 +4,16 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
 
 from .address import Address
 from .conn import SECRET_REFUSED, Conn
 from .endpoint import Endpoint, EndpointHost
 from .further import Annex
+from .redirect import FORWARD_ADVICE, Redirect, target_of, why_unusable
 
 MAX_UNLISTED = 16
-FORWARD_ADVICE = "If clients can't reach each node directly, connect them to stiled --listen-forward"
 
 _NONE_FAILED: frozenset[Address] = frozenset()  # shared, since the first connection serves most requests
-
-
-class Redirect(NamedTuple):
-    sender: str
-    to: str
-    secure: bool
-    target: Address | None = None
-    refusal: str = ""  # why it was not followed
 
 
 class Pool:
@@ -43,20 +34,11 @@ class Pool:
         all_of_them = {e.address.text: e.reason() for e in self.endpoints} | own
         last = self._redirect
         if last and all_of_them.get(last.sender, "").startswith(("redirects", "connected; redirects")):
-            why = last.refusal or self._why_unusable(last)
+            why = last.refusal or why_unusable(last, self.endpoints)
             if why:
                 text = f"redirects to {last.to}, but the client can't use that redirect: {why}"
                 all_of_them[last.sender] = f"{text}. {FORWARD_ADVICE}"
         return "; ".join(f"{address}: {reason}" for address, reason in all_of_them.items())
-
-    def _why_unusable(self, redirect: Redirect) -> str:
-        """Says why a redirect that was followed leads to no server, in the words of SPEC.md 13.9."""
-        targets = [e for e in self.endpoints if e.address == redirect.target]
-        if any(e.conn and e.conn.live for e in targets):
-            return ""
-        if not redirect.secure and any(not e.listed and SECRET_REFUSED in e.why for e in targets):
-            return "without TLS, the secret is sent only to addresses that the client was given"
-        return "there is no connection to that address"
 
     def refuses_secret(self) -> bool:
         return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
@@ -96,13 +78,7 @@ class Pool:
                 endpoint.schedule_removal(now)
         redirect = Redirect(conn.address.text, text.decode("utf-8", "backslashreplace"), conn.secure)
         try:
-            address = Address(text.decode("utf-8", "surrogateescape"))
-            if address.ip and address.ip.is_unspecified:
-                raise ValueError("it is the unspecified address")
-            if address in (conn.address, conn.peer):
-                raise ValueError("it leads back to the server that sent it")
-            if address.loopback and not (conn.peer and conn.peer.loopback):
-                raise ValueError("it is a loopback address of another machine")
+            address = target_of(conn, text)
             target = self._named(address, now)
         except ValueError as why:
             self._machine.log(logging.WARNING, "%s: redirect to %r refused: %s", conn.address.text, text, why)

@@ -7,7 +7,8 @@ from typing import Protocol
 
 from .._errors import NotGranted, StileError, Undelivered
 from .conn import Request
-from .grant import DELIVER_FOR, Delivery, Grant, GrantHost
+from .delivery import DELIVER_FOR, Delivery
+from .grant import Grant, GrantHost
 from .timers import Timer
 
 

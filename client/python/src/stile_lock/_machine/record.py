@@ -1,0 +1,40 @@
+"""The end of a job that runs once per period (SPEC.md 13.23)."""
+
+from __future__ import annotations
+
+from . import wire
+from .conn import Conn, Request
+from .keep import Keep, Kept
+
+
+class Finish(Keep):
+    """Turns the grant into a record that lasts until a given time (SPEC.md 4.8)."""
+
+    op, needs, what = b"F", b"value", "records"
+
+    def __init__(self, grant: Kept, until: float, record: bytes) -> None:
+        super().__init__(grant, 0, None)
+        self._ends, self._record = until, record
+
+    def _choose(self, now: float) -> Conn | None:
+        conns = [conn for _, conn in self.machine.pool.rotation() if self.needs not in conn.profiles]
+        learning = [conn for conn in conns if conn.may_learn(now)]
+        may_pass = learning or any(b"cluster" in conn.profiles for conn in conns)  # SPEC.md 13.20
+        return self._turns.choose(self.grant.conn, now) if may_pass else super()._choose(now)
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        lags = answer.code == "unknown-op" and b"cluster" in request.conn.profiles
+        if lags and request is self._request:
+            request.conn.refused_value(request, now)
+            self._request = None
+            self.step(now)
+        else:
+            super().answered(request, answer, now)
+
+    def _send(self, conn: Conn, now: float) -> None:
+        grant = self.grant
+        line = wire.finish(grant.key, grant.token, max(1, wire.milliseconds(self._ends - now)), self._record)
+        self._request = conn.send(self.op, grant.key, line, self, now, grant.token)
+
+    def _kept(self, request: Request, lease: float, now: float) -> None:
+        self.end(None)
