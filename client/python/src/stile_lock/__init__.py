@@ -7,6 +7,21 @@ with locks.lock("orders/42", wait=5) as lock:
     store.write(order, fence=lock.token)
 """
 
+# This folder is the public API. Below it, _machine has the rules of the protocol, and _driver has the I/O.
+#
+# - _client.py, _aio.py: the clients for threads and for asyncio
+# - _base.py, _handle.py: what these clients, and their locks, have in common
+# - _environment.py, _misspelt.py: the settings from environment variables (SPEC.md 13.26)
+# - _keys.py: key_of (13.19)
+# - _skip.py: a block that is skipped if its key is busy (13.25)
+# - _job.py, _cancels.py: the job of once, and whether it was cancelled (13.23)
+# - _loss.py: how a task learns of a loss
+# - _work.py: whether the work of a function is done when it returns
+# - _private.py, _python_version.py: the checks for a supported version of a library, and of Python
+# - _errors.py, _events.py, _holder.py, _once.py: errors and values, whose pickles name these modules
+# - fence.py: SQL updates with a fencing token
+# - testing.py, _server.py: a real server for tests
+
 from . import _python_version, fence  # noqa: F401 (the check must come before the imports that would fail)
 from ._aio import AsyncClient, AsyncLock, AsyncLockSet
 from ._base import Detached

@@ -1,0 +1,15 @@
+"""Runs a machine on sockets, threads and the clock.
+
+- driver.py: the I/O thread, and the effects of the machine
+- settings.py: a client's settings, its default name, and secret files
+- dial.py: name lookups and new connections
+- lifeline.py: the sockets of lifelines (SPEC.md 13.29)
+- loan.py: a lone caller reads its own answers
+- ear.py: an event loop reads the answers of a loan
+- task_waiter.py: the wait of a task
+- log.py, hook.py: who calls the logger and on_event (13.34)
+- queue.py: their queues, each with a thread (13.34)
+- threads.py, runtime.py: threads, the clock and waits, also under gevent, eventlet and freezegun
+- fork.py: the moments at which the process may fork
+- interrupt.py: exceptions of signal handlers
+"""

@@ -1,0 +1,9 @@
+"""What the decorators and the support for Django, SQLAlchemy and Celery need.
+
+- template.py: a key that is made from the arguments of a function
+- current.py: the lock of the decorated function that is running
+- registration.py: the warning for a decorator that stands above a framework's own
+- span.py: work that postpones the release of its lock
+- transaction.py: the transactions of Django and SQLAlchemy
+- reentry.py: a transaction that acquires its key again
+"""
