@@ -2,7 +2,7 @@
 
 # released_python DIR runs the Python tests of the release in DIR against today's client and server.
 released_python() {
-  local release=${1##*/} tests=$1/client/python lib=$work/python-client tool commits test options=()
+  local release=${1##*/} tests=$1/client/python lib=$work/python-client tool tree commits test options=()
   if [ ! -d "$tests" ]; then
     echo "$release has no Python client."
     return 0
@@ -16,8 +16,13 @@ released_python() {
     [[ $commits == all || ,$commits, == *,$release,* ]] || continue
     if [[ $test == *::* ]]; then options+=(--deselect "tests/$test"); else options+=(--ignore "tests/$test"); fi
   done <"$root/.ci/released-tests.d/python.txt"
+  tree=$work/python-tree-$release
+  mkdir -p "$tree/client"
+  find "$1/" -mindepth 1 -maxdepth 1 ! -name client -exec ln -s {} "$tree" \;
+  cp -R "$tests" "$tree/client/"
+  "$tool/bin/python" "$root/.ci/released-tests.d/python_moved.py" "$tree/client/python/tests"/*.py
   (
-    cd "$tests" &&
+    cd "$tree/client/python" &&
       PYTHONPATH=$lib STILED=$root/bin/stiled \
         "$tool/bin/python" -m pytest -p no:cacheprovider --basetemp "$work/python-$release" "${options[@]}"
   )
