@@ -435,9 +435,6 @@ logger, sent = logging.getLogger("stile_lock"), []
 def send():
     while True:
         sent.append(records.get())
-def poll():
-    while True:
-        time.sleep(0.001)
 def handle(record):
     global records
     if record.msg == "later":
@@ -446,11 +443,12 @@ def handle(record):
     if record.msg == "first":
         records = queue.Queue()
         threading.Thread(target=send, daemon=True).start()
-        gevent.spawn(poll)  # it runs at the exit
     records.put(record.msg)
 logger.addFilter(handle)
 end = time.monotonic() + 30
-for message in ["later", "first", "second"]:
+for message in ["later", "first", "second", "closed"]:
+    if message == "closed":
+        locks.close()
     locks._log.add(logging.WARNING, message)
     while message not in sent:
         assert time.monotonic() < end, message

@@ -12,6 +12,7 @@ import functools
 import os
 import sys
 import threading
+import time
 import traceback
 from collections import deque
 from collections.abc import Callable
@@ -19,7 +20,7 @@ from collections.abc import Callable
 from . import fork
 from .interrupt import is_interrupt
 from .runtime import LONGEST_SLEEP, for_this_thread, monotonic
-from .threads import destroy_hub, start_thread
+from .threads import destroy_hub, start_thread, watch_hub
 
 WAIT = 1.0  # how long closing waits for the queues
 
@@ -41,7 +42,7 @@ class BackgroundQueue:
         self.tasks: deque[Callable[[], object]] = deque()
         self._began: float | None = None  # of the task that runs
         self._pid = 0  # of the process in which the thread runs
-        self._stopped = False
+        self._stopped = self._hub_stays = False
         self._wake: Callable[[], None] = lambda: None
 
     def start(self, name: str, what: str) -> None:
@@ -80,6 +81,7 @@ class BackgroundQueue:
 
     def _run(self, what: str) -> None:
         asleep = threading.Lock()
+        self._hub_is_in_use = watch_hub()
 
         def wake() -> None:
             with contextlib.suppress(RuntimeError):  # it is awake
@@ -101,11 +103,16 @@ class BackgroundQueue:
         finally:
             self._pid = 0
             self._run_rest()
+        while self._hub_stays:
+            time.sleep(WAIT)
+            self._end()
 
     def _end(self) -> None:
         self._stopped = True
         self._wake = lambda: None
-        destroy_hub(WAIT)  # a greenlet that the user's code has started may still send its alert
+        self._hub_stays = self._hub_is_in_use()
+        if not self._hub_stays:
+            destroy_hub(0.0)
 
     def _run_rest(self) -> None:
         with contextlib.suppress(IndexError):  # another thread may take the last one

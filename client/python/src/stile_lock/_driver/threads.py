@@ -5,11 +5,16 @@ from __future__ import annotations
 import _thread
 import contextvars
 import os
+import sys
 import threading
+import weakref
 from collections.abc import Callable
+from typing import Any
 
 from . import fork
 from .runtime import native_id, patched_gevent
+
+IDLE_WITHIN = 0.01  # how long a hub runs to show whether it has work
 
 _own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
 
@@ -35,6 +40,20 @@ def destroy_hub(within: float) -> None:
         hub = gevent.get_hub()
         hub.join(within)
         hub.destroy()
+
+
+def watch_hub() -> Callable[[], bool]:
+    """Returns a function that tells whether gevent's hub in this thread is in use.
+
+    A thread that a log handler or a hook starts is a greenlet of that hub, and the program may need it for good.
+    """
+    gevent = patched_gevent()
+    if not gevent:
+        return lambda: False
+    hub = gevent.get_hub()
+    greenlets: weakref.WeakSet[Any] = weakref.WeakSet()
+    sys.modules["greenlet"].settrace(lambda event, origin_and_target: greenlets.add(origin_and_target[0]))
+    return lambda: not hub.join(IDLE_WITHIN) or any(each.parent is hub and not each.dead for each in greenlets)
 
 
 def _run_as_own(run: Callable[[], None], starter: int) -> None:
