@@ -34,7 +34,7 @@ func (l *logWriter) count(text string) int {
 }
 
 func (l *logWriter) option() Option {
-	return Logger(slog.New(withoutMutex{to: l}))
+	return Logger(slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug})))
 }
 
 // shortening grants 3 s, whatever was asked for.
@@ -73,7 +73,7 @@ func TestABlockedLogHoldsUpNoLock(t *testing.T) {
 	})
 }
 
-func TestACallWritesItsOwnWarning(t *testing.T) {
+func TestACallWaitsForItsOwnWarning(t *testing.T) {
 	long := Lease(time.Hour)
 	for name, call := range map[string]func(w *world, c *Client) error{
 		"Acquire":    func(_ *world, c *Client) error { _, err := c.Acquire(bg, "k", long); return err },
@@ -82,14 +82,14 @@ func TestACallWritesItsOwnWarning(t *testing.T) {
 		"Resume":     func(_ *world, c *Client) error { _, err := c.Resume(bg, "k", 1, long); return err },
 		"Adopt":      func(_ *world, c *Client) error { _, err := c.Adopt(bg, "k", 1, time.Hour); return err },
 	} {
-		for _, delay := range []time.Duration{300 * time.Millisecond, 2 * time.Second} {
+		for _, delay := range []time.Duration{300 * time.Millisecond, time.Minute} {
 			virtual(t, func(w *world) {
 				log := &logWriter{before: func() { time.Sleep(delay) }}
 				w.server("n0:5625", shortening)
 				c := w.client("n0:5625", log.option())
 				check(t, call(w, c))
-				w.wantMs(name, delay.Milliseconds())
-				if log.count("shortened the lease") != 1 {
+				w.wantMs(name, min(delay, time.Second).Milliseconds())
+				if delay < time.Second && log.count("shortened the lease") != 1 {
 					t.Errorf("%s has returned before its warning", name)
 				}
 				check(t, c.Close())
@@ -97,19 +97,6 @@ func TestACallWritesItsOwnWarning(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestALockIsRenewedWhileItsCallerWritesAWarning(t *testing.T) {
-	virtual(t, func(w *world) {
-		log := &logWriter{before: func() { time.Sleep(time.Minute) }}
-		w.server("n0:5625", shortening)
-		c := w.client("n0:5625", log.option())
-		check(t, c.Do(bg, "k", func(ctx context.Context, _ *Lock) error { return ctx.Err() }, Lease(time.Hour)))
-		check(t, c.DoAll(bg, []string{"a", "b"}, func(ctx context.Context, _ *Locks) error { return ctx.Err() }, Lease(2*time.Hour)))
-		w.wantMs("two warnings", 120_000)
-		check(t, c.Close())
-		time.Sleep(time.Hour)
-	})
 }
 
 func TestTheWarningOfALossIsInTheLogAfterTheRelease(t *testing.T) {

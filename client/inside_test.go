@@ -1,10 +1,7 @@
 package client
 
 import (
-	"context"
 	"errors"
-	"io"
-	"log/slog"
 	"testing/synctest"
 	"time"
 
@@ -90,16 +87,4 @@ func (s *server) mostAcquiresOnAConnection() int {
 		most = max(most, counts[l.conn])
 	}
 	return most
-}
-
-// withoutMutex is a text handler of all levels. Virtual time stands still while a goroutine waits for a handler's mutex.
-type withoutMutex struct {
-	slog.Handler
-	to io.Writer
-}
-
-func (withoutMutex) Enabled(context.Context, slog.Level) bool { return true }
-
-func (h withoutMutex) Handle(ctx context.Context, r slog.Record) error {
-	return slog.NewTextHandler(h.to, nil).Handle(ctx, r)
 }

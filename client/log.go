@@ -17,13 +17,13 @@ func (c *Client) warn(level slog.Level, text string, attrs ...any) {
 	}
 }
 
-// log leaves a line of the machine to its caller, or else to the queue. The machine is locked.
+// log queues a line of the machine, which is locked. The caller of an acquire or a keep waits for its line, but does not
+// write it, because a lock is renewed only on request, and its lease could end meanwhile (SPEC.md 13.34).
 func (c *Client) log(line machine.Log) {
-	if line.Waiter == nil {
-		c.cfg.logQueue.Add(line.Level, line.Text, line.Attrs...)
-		return
+	c.cfg.logQueue.Add(line.Level, line.Text, line.Attrs...)
+	if line.Waiter != nil {
+		c.driver.Later(line.Waiter, func() { c.cfg.logQueue.Flush(context.Background()) })
 	}
-	c.driver.Later(line.Waiter, func() { c.cfg.logQueue.WriteNow(line.Level, line.Text, line.Attrs...) })
 }
 
 // flushAfter waits for the lines that explain an outage or a lost lock. The program may exit next, and Go has no

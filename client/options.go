@@ -102,9 +102,10 @@ func Name(name string) Option {
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
 // nonce is ever logged.
 //
-// A call writes its own warnings before it returns. All other lines are written by a goroutine of their own,
-// so a handler that blocks stops no renewal. Up to 1,000 lines wait for it, and further ones are dropped and
-// counted. [Client.Close] waits up to a second for them.
+// [Client.Lead], [Client.Watch] and [Client.RunOnce] write their own warnings, so a handler that blocks holds
+// them up. Other lines are written by a goroutine of their own, so the handler stops no renewal. Up to 1,000
+// lines wait for it, and further ones are dropped and counted. [Client.Close] waits up to a second for them,
+// and so does a call that warns of a shortened lease.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {

@@ -28,12 +28,6 @@ s/^\t"github.com\/stile-lock\/stile\/client\/internal\/memnet"\n//m unless /memn
 # A name does not prove that the holder is this process (SPEC.md 13.27).
 s/defaultName\(\), one, 1, "the holder \Kis this process/has the name of this process/;
 
-# A caller writes its own warning, for as long as that takes (SPEC.md 13.34).
-if ($ARGV =~ /blocked_log_test/) {
-  s/slog\.NewTextHandler\(l, .*?\}\)/withoutMutex{to: l}/;
-  s/300 \* time\.Millisecond\K, time\.Minute//;
-}
-
 # The tests of client/internal/machine have these cases.
 s/^\t+if len\(c\.unawaited\) > 0 \{\n.*\n\t+\}\n//m;
 s/\n^func Test(?:RedirectPause|RetryPause|TooManyCalls)\b.*?^\}\n//msg;

@@ -57,7 +57,7 @@ type (
 		Level slog.Level
 		Text  string
 		Attrs []any
-		// Waiter is that of the unfinished call whose caller writes the record (SPEC.md 13.34). It may be nil.
+		// Waiter is that of the unfinished call that has caused the record (SPEC.md 13.34). It may be nil.
 		Waiter any
 	}
 )
