@@ -34,11 +34,11 @@ Acquires:
 
 Locks:
 
-- grant.py: a lock from its grant to its release, with the count of its lease (13.11), the timer of its renewal (13.32),
-  the limit on holding (13.28), and the condition for a fast release (13.24)
+- grant.py: a lock from its grant to its release, with the count of its lease (13.11), the limit on holding (13.28),
+  and the condition for a fast release (13.24)
 - shortened.py: the warning of a lease that is shorter than the user asked for (13.33)
 - keep.py: one keep on its way (13.11)
-- renewal.py: the check after a lost connection (13.18)
+- renewal.py: renewal in the background, and the check after a lost connection (13.18, 13.32)
 - delivery.py: a release or a cancel on its way (13.12)
 - resume.py: passing a lock on (13.22)
 - claim.py: the claim of a resumed lock (13.22)

@@ -1,10 +1,9 @@
-"""A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12)."""
+"""A granted lock: its lease and its release (SPEC.md 13.11, 13.12)."""
 
 from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Callable
 from typing import Protocol
 
 from .._errors import Forbidden, LeaseLost, Unsupported
@@ -14,12 +13,11 @@ from .delivery import RESEND, Delivery, DeliveryHost
 from .endpoint import RECONNECT_EVERY
 from .events import Tenure
 from .keep import Keep, KeepHost
-from .renewal import Check
+from .renewal import Check, Renewed
 from .shortened import with_length
-from .timers import NEVER, Timer
+from .timers import NEVER
 
 COUNTED = 0.99  # the part of a lease that the client counts on, since its clock may be slow (SPEC.md 7.4)
-MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
 FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
 FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
 
@@ -38,29 +36,20 @@ class GrantHost(DeliveryHost, KeepHost, Protocol):
     def untie(self, key: bytes, token: int, now: float) -> None: ...
 
 
-class Grant:
+class Grant(Renewed):
     """A lock that this client was granted. expires never lies after the server's own end of the lease."""
 
+    machine: GrantHost
     held = True
     why = ""  # why the lock is no longer held
-    released = False
-    on_lost: Callable[[], None] | None = None  # cleared after its one call
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     claim: Grant | None = None  # of a lock that was resumed (SPEC.md 13.22)
-    renews = False
-    leads = False  # a leader is notified before the lease ends
-    dropped = False  # the handle was garbage-collected; set from any thread
-    forgotten = False  # it is dropped, and no release of the handle is on its way to the machine
     in_block = False  # a block or a transaction will release it; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     read_at = 0.0  # when the client read the grant, or the answer to its last keep
     # The length that an error names. It does not shrink with the renewals under an account's max-hold (SPEC.md 13.33).
     whole_lease = 0.0
-    _max_hold = _hold_until = NEVER
-    _least_notice = 0.0  # a leader's notice before the leases began to shrink
-    _begins = _length = expires = _pause_until = 0.0
-    _timer: Timer | None = None
 
     def __init__(
         self, machine: GrantHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, share: int = 1
@@ -84,58 +73,6 @@ class Grant:
         """Has the lock reported as lost after that time. Call watch next."""
         self._max_hold, self._hold_until = max_hold, now + max_hold
 
-    def watch(self) -> None:
-        """Sets the timer for the next renewal, or for the end of the lease."""
-        timers = self.machine.timers
-        timers.cancel(self._timer)
-        if not self.held:
-            return
-        # Every lock passes here, and min() and max() cost several times as much as a comparison.
-        due = self._notice() if self.on_lost else self.expires
-        if self.renews and not self.keeps:
-            renewal = self._begins + self._length / 3
-            if renewal < self._pause_until:
-                renewal = self._pause_until
-            if renewal < due:
-                due = renewal
-        if self._hold_until < due:
-            due = self._hold_until
-        self._timer = timers.at(due, self._on_timer)
-
-    def _notice(self) -> float:
-        """When the holder is told that the lock is lost, unless it is renewed before."""
-        if not self.leads:
-            return self.expires
-        return self.expires - max(min(self._length / 3, MAX_NOTICE), self._least_notice)
-
-    def note_cap(self, sent: float, lease: float, asked: float) -> None:
-        """Recognizes a renewal that an account's max-hold has kept from moving the end of the lease (SPEC.md 10.5).
-
-        The leases then shrink towards 0. The pauses between renewals and a leader's notice must not shrink with them.
-        """
-        gain = sent + lease - (self._begins + self._length)
-        capped = lease < min(asked, self.lease) and abs(gain) < (sent - self._begins) / 2
-        self._least_notice = self.expires - self._notice() if capped else 0.0
-        if capped:
-            self._pause_until = sent + RESEND
-
-    def _on_timer(self, now: float) -> None:
-        if not self.check(now):
-            return
-        if now >= self._notice():
-            self.notify_lost()
-        self.stop_if_dropped()
-        if self.renews and not self.keeps:
-            self.begin(Keep(self, self.asked_ms, None), now)
-        self.watch()
-
-    def stop_if_dropped(self) -> None:
-        if self.renews and self.forgotten:
-            text = "lock %s was dropped without a release, so its renewal stops: keep a reference to it, or use `with`"
-            self.machine.log(logging.WARNING, text, wire.show(self.key))
-        if self.dropped:
-            self.renews = False
-
     def check(self, now: float) -> bool:
         """Ends an expired lease, and returns whether the lock is still held."""
         if self.held and now >= self._hold_until and self._hold_until <= self.expires:
@@ -150,22 +87,10 @@ class Grant:
             self.end(with_length("its lease ended before it was renewed", self.whole_lease))
         return self.held
 
-    def verify(self, conn: Conn, now: float) -> None:
-        """Asks whether the lock is still held, if conn replaces its lost connection (SPEC.md 13.18)."""
-        handed_out, busy = self._timer is not None, self.keeps or self.dropped or self.released
-        if handed_out and self.conn.dead and self.conn.address == conn.address and not busy:
-            self.conn = conn
-            self.begin(Keep(self, self.asked_ms, None) if self.renews else Check(self), now)
-
     def end(self, why: str) -> None:
         """Marks the lock as lost and notifies the holder."""
         if self.held:
             self._over(why, lost=True)
-
-    def notify_lost(self) -> None:
-        on_lost, self.on_lost = self.on_lost, None
-        if on_lost:
-            self.machine.callbacks.append(on_lost)
 
     def _over(self, why: str, lost: bool = False) -> None:
         self.why, self.held = why, False
@@ -197,14 +122,6 @@ class Grant:
         """Counts on this lease if it ends sooner."""
         if begins + COUNTED * lease < self.expires:
             self.renewed(begins, lease, now)
-
-    def begin(self, keep: Keep, now: float) -> None:
-        if not self.check(now):
-            keep.end(LeaseLost(f"keep {wire.show(self.key)}: {self.why}"))
-            return
-        self.keeps.append(keep)
-        if self.keeps[0] is keep:
-            keep.step(now)
 
     def kept(self, keep: Keep) -> None:
         """Removes a finished keep and starts the next."""

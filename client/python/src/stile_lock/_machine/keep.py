@@ -25,10 +25,12 @@ class KeepHost(CallHost, Protocol):
 class Kept(Protocol):
     """What a keep needs of its grant."""
 
+    machine: KeepHost
     conn: Conn
     key: bytes
     token: int
     held: bool
+    why: str
     keeps: list[Keep]
     lease: float
     whole_lease: float
@@ -36,8 +38,6 @@ class Kept(Protocol):
     expires: float
     read_at: float
 
-    @property
-    def machine(self) -> KeepHost: ...
     def check(self, now: float) -> bool: ...
     def end(self, why: str) -> None: ...
     def kept(self, keep: Keep) -> None: ...
