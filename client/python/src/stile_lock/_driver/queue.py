@@ -44,6 +44,7 @@ class BackgroundQueue:
         self._pid = 0  # of the process in which the thread runs
         self._stopped = self._hub_stays = False
         self._wake: Callable[[], None] = lambda: None
+        self._hub_is_in_use: Callable[[], bool] = lambda: False
 
     def start(self, name: str, what: str) -> None:
         """name is that of the thread. what names the functions in the warning about a slow fork."""
