@@ -30,7 +30,7 @@
  *
  * - acquire.ts: the call and its requests (13.6, 13.10), its nonce (9.8, 9.9), and the keep that confirms a short grant (13.11)
  * - route.ts: which connection a call asks next, and when it gives up (13.7)
- * - order.ts: the order of one client's calls for a key (13.17)
+ * - order.ts: the order of one client's calls for a key (13.17); acquire.ts picks the connection that keeps this order
  * - second-try.ts: an acquire that the client's own released lock has refused, and the fast releases that it waits for (13.24)
  * - several.ts: the tries for several keys (13.21); `Client.acquireAll` has the later steps
  * - query.ts: the question who holds a key (13.20)

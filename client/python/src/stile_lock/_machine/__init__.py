@@ -24,7 +24,7 @@ Acquires:
 
 - acquire.py: the call and its requests (13.6, 13.10), and the keep that confirms a short grant (13.11)
 - route.py: which connection a call asks next, and when it gives up (13.7)
-- order.py: the order of one client's calls for a key (13.17)
+- order.py: the order of one client's calls for a key (13.17); acquire.py picks the connection that keeps this order
 - second_try.py: an acquire that the client's own released lock has refused (13.24)
 - several.py: several keys (13.21)
 - query.py: the question who holds a key (13.20)

@@ -56,7 +56,7 @@
  *       connection that keeps this order.
  *   <li>{@code SecondTry}: the client's own releases that earn a refused acquire a second try
  *       (13.24). {@code Acquire} makes that try.
- *   <li>{@code Several}: several keys (13.21)
+ *   <li>{@code Several}: the tries for several keys (13.21). {@code Stile} has the later steps.
  *   <li>{@code Repeatable}: any seeker whose request may be repeated freely (13.20)
  *   <li>{@code Query}: the question who holds a key (13.20)
  *   <li>{@code LongWait}: the warning that names the holder (13.27)
