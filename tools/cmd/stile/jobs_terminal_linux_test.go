@@ -28,6 +28,10 @@ func foregroundRows() map[string]row {
 			job: "sh work worker & wait; " + looks, where: atAnyPrompt, gone: "worker", then: inFront,
 			how: steps{controlZ, suspended("worker"), fg, resumed("worker"), send("worker", syscall.SIGTERM)},
 		},
+		"foreground/not-beside-the-rest-of-a-pipeline": {
+			job: "echo $$ >command.pid; sh await go", where: atThePrompt, typed: "%s 3>&1 >log | (sh await command; sh asks)",
+			how: steps{running("asks"), press("yes\n"), shows("got yes"), create("go.pid")}, never: "Stopped",
+		},
 		"foreground/not-beside-the-writer-of-the-input": {
 			job: "echo $$ >command.pid; cat", where: atThePrompt, typed: "%s < <(sh await command; sh asks)",
 			how: steps{running("asks"), press("yes\n"), shows("got yes")}, never: "Stopped",
