@@ -107,6 +107,12 @@ func leadRows() map[string]row {
 			stile: lead, command: "sh noting", where: []place{cron, terminal}, caller: behindAHolder,
 			how: steps{isInTheQueue, reload, takeAway, running("noting"), term}, then: steps{has("noting.signals", "TERM")},
 		},
+		// stile needs up to two seconds to rule a hang-up out.
+		"lead/reload-after-a-logout": {
+			stile: lead, command: "sh noting", where: atThePrompt, caller: behindAHolder, typed: "%s >log 2>&1 &",
+			how:  steps{isInTheQueue, press("exit\n"), pause(4 * time.Second), reload, takeAway, running("noting"), term, ended("stile")},
+			then: steps{has("noting.signals", "TERM")}, status: anyStatus,
+		},
 		"lead/reload-while-it-stops": {
 			stile: lead, command: "sh stubborn", gone: "stubborn",
 			how: steps{term, gotSIGTERM, send("stile", syscall.SIGHUP), nothingComes, create("stubborn.end")},

@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,8 +19,8 @@ type relay struct {
 	ctx context.Context
 	end context.CancelFunc
 
-	reloads     bool // the command is a service, see isReload
-	hadTerminal bool // at the start
+	reloads   bool        // the command is a service, see isReload
+	mayHangUp atomic.Bool // there is a terminal, or there was one a moment ago
 
 	mu      sync.Mutex
 	command chan os.Signal // nil while none runs
@@ -38,8 +39,21 @@ func endsService(s os.Signal) bool {
 func newRelay(ctx context.Context) *relay { return new(relay).start(ctx) }
 
 func newServiceRelay(ctx context.Context) *relay {
-	r := &relay{reloads: true, hadTerminal: hasTerminal()}
+	r := &relay{reloads: true}
+	if hasTerminal() {
+		r.mayHangUp.Store(true)
+		go r.watchTerminal()
+	}
 	return r.start(ctx)
+}
+
+// watchTerminal notices a logout that has sent no SIGHUP. After that, each SIGHUP is a reload.
+func (r *relay) watchTerminal() {
+	for hasTerminal() {
+		time.Sleep(hangUpLag)
+	}
+	time.Sleep(hangUpLag) // the terminal's SIGHUP may still be on its way
+	r.mayHangUp.Store(false)
 }
 
 func (r *relay) start(ctx context.Context) *relay {
@@ -85,7 +99,7 @@ func (r *relay) isReload(s os.Signal) bool {
 	if !r.reloads || endsService(s) {
 		return false
 	}
-	if s != syscall.SIGHUP || !r.hadTerminal {
+	if s != syscall.SIGHUP || !r.mayHangUp.Load() {
 		return true
 	}
 	began := time.Now()
