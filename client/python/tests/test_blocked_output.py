@@ -8,6 +8,7 @@ import contextvars
 import logging
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -118,6 +119,28 @@ def test_a_task_writes_its_warning(node: Server, output: Output) -> None:
     asyncio.run(main())
     record = vars(output.records[0])
     assert (record["request_id"], record["writer"], record["funcName"]) == ("7", "MainThread", "_leave")
+
+
+@pytest.mark.parametrize("kind", [stile.Client, stile.AsyncClient])
+@pytest.mark.parametrize("call", ["acquire", "holder"])
+def test_the_reason_of_an_outage_is_in_a_slow_log_when_a_call_fails(output: Output, kind: type, call: str) -> None:
+    def answer_in_http() -> None:
+        with contextlib.suppress(OSError), web.accept()[0] as peer, web:
+            peer.recv(1000)
+            peer.sendall(b"HTTP/1.1 400 Bad Request\r\n")
+            peer.recv(1000)
+
+    async def main() -> None:
+        locks = kind(f"127.0.0.1:{web.getsockname()[1]}", retry_for=0.05)
+        with contextlib.suppress(stile.NoConnection):
+            await settle(getattr(locks, call)("door"))
+        assert any("HTTP" in message for message in output.messages)
+        locks._close()
+
+    web = socket.create_server(("127.0.0.1", 0))
+    threading.Thread(target=answer_in_http, daemon=True).start()
+    output.before = lambda: time.sleep(0.3)
+    asyncio.run(main())
 
 
 @pytest.mark.parametrize("kind", [stile.Client, stile.AsyncClient])

@@ -18,6 +18,7 @@ from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
+    UNSERVED,
     BaseClient,
     LeadLog,
     LeadPauses,
@@ -110,6 +111,8 @@ async def perform(driver: Driver, call: Call, result: Callable[[], T], within: f
     except BaseException:  # or a cancellation
         driver.post(lambda machine, now: call.abandon(now))
         raise
+    if isinstance(call.error, UNSERVED):
+        await wait_for_reports(driver)
     raise for_caller(call.error)
 
 
@@ -450,6 +453,8 @@ class AsyncClient(BaseClient):
                 driver.post(attempt.give_up)
             if hook:
                 hook.failed(key, began, error)
+            if isinstance(error, UNSERVED):
+                await wait_for_reports(driver)
             raise
 
     def _lock(

@@ -26,7 +26,7 @@ from ._driver.log import Log
 from ._driver.runtime import monotonic
 from ._driver.settings import Secret, Settings
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, LeaseLost, NotGranted, StileError, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, NoActive, NoConnection, NotGranted, StileError, Unsupported
 from ._events import Event
 from ._machine import wire
 from ._machine.acquire import ANSWER_GRACE
@@ -46,6 +46,7 @@ RELEASE_BACKSTOP = DELIVER_FOR + BACKSTOP  # a finalizer may interrupt code that
 LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
 MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
+UNSERVED = NoConnection, NoActive  # their caller waits for the log, which may tell why, because it may exit next
 
 Seconds = float | timedelta
 

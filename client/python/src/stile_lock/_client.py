@@ -17,6 +17,7 @@ from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
+    UNSERVED,
     BaseClient,
     LeadLog,
     LeadPauses,
@@ -74,6 +75,8 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
     except BaseException:  # or an interrupt
         driver.post(lambda machine, now: call.abandon(now))
         raise
+    if isinstance(call.error, UNSERVED):
+        driver.wait_for_reports()
     raise for_caller(call.error)
 
 
@@ -464,6 +467,8 @@ class Client(BaseClient):
                 driver.post(attempt.give_up)
             if hook:
                 hook.failed(key, began, error)
+            if isinstance(error, UNSERVED):
+                driver.wait_for_reports()
             raise
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss, began: float | None) -> Lock:

@@ -1,5 +1,7 @@
 //! Foreign code that hangs stops no renewal and hides no loss (SPEC.md 13.34).
 
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 use std::{env, fs, process, thread};
@@ -8,7 +10,7 @@ use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, SignatureScheme, crypto::ring};
-use stile_lock::{Builder, ErrorKind, EventKind, Lock, Result};
+use stile_lock::{Builder, Client, ErrorKind, EventKind, Lock, Result};
 use tokio::runtime::Runtime;
 
 use crate::children::secure_node;
@@ -161,6 +163,20 @@ async fn release_lost_locks(builder: Builder) -> Result<()> {
     Ok(())
 }
 
+fn connect_to_another_service() -> Result<()> {
+    let service = TcpListener::bind("127.0.0.1:0").unwrap();
+    let builder = Client::builder(service.local_addr().unwrap().to_string());
+    thread::spawn(move || {
+        for mut peer in service.incoming().flatten() {
+            _ = peer.write_all(b"this service lags\n");
+            _ = peer.read_to_end(&mut Vec::new());
+        }
+    });
+    let _locks = builder.connect_blocking()?;
+    assert!(LINES.lock().unwrap().iter().any(|line| line.contains("this service lags")));
+    Ok(())
+}
+
 fn await_threads(expected: &[&str]) {
     let began = Instant::now();
     loop {
@@ -205,6 +221,7 @@ fn program() -> Result<()> {
         "lost" => lose_lock_during_warning(builder),
         "queued" => Runtime::new().unwrap().block_on(warn_beside_driver(builder)),
         "release" => Runtime::new().unwrap().block_on(release_lost_locks(builder)),
+        "service" => connect_to_another_service(),
         "threads" => count_threads(builder),
         form => {
             Runtime::new().unwrap().block_on(lose_locks(builder.dedicated_thread(form == "thread")))
@@ -225,6 +242,11 @@ fn caller_writes_its_warnings_if_another_thread_renews() {
 #[test]
 fn release_of_a_lost_lock_waits_for_its_event_and_its_warning() {
     run_programs(&["release"]);
+}
+
+#[test]
+fn connect_waits_for_the_warning_about_a_server() {
+    run_programs(&["service"]);
 }
 
 #[test]
