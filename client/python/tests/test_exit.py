@@ -85,7 +85,8 @@ def test_a_signal_frees_the_key(scene: Scene, end: int) -> None:
         "del lock, locks; gc.collect(); done()",
         "done(); os.kill(os.getpid(), signal.SIGSTOP)",
         "done(); lock.detach(); os._exit(0)",
-        # as an interpreter does when it shuts down
+        # As an interpreter does when it shuts down. A dial that is still under way would reuse the descriptor.
+        "while len(locks._driver._sockets) < 2: time.sleep(0.01)\n"
         "[link.sock.close() for link in locks._driver._lifeline_sockets.open]; done()",
     ],
 )

@@ -11,6 +11,8 @@ import inspect
 import itertools
 import signal
 import sys
+import traceback
+import weakref
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import FrameType
@@ -25,6 +27,7 @@ import stile_lock as stile
 from stile_lock.testing import Server
 
 SOURCE = str(Path(stile.__file__).parent)
+FINALIZER = weakref.finalize.__call__.__code__
 
 
 @contextlib.contextmanager
@@ -55,6 +58,8 @@ class Limit:
             return
         if asyncio._get_running_loop() and not asyncio.current_task():
             return  # asyncio itself swallows an exception in a callback
+        if any(caller.f_code is FINALIZER for caller, _ in traceback.walk_stack(frame)):
+            return  # and so does Python, when it collects an earlier client
         if next(self._points) == self._number:
             self.hit = frame.f_code.co_name
             signal.raise_signal(signal.SIGUSR1)
