@@ -13,7 +13,7 @@ use crate::event::{Event, Hook};
 use crate::logging;
 
 const MAX_LINES: usize = 1000;
-/// How long the end of a client, or the release of a lost lock, waits for both queues together.
+/// How long a caller waits for both queues together.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// An outage can end thousands of locks at once, and each release waits.
 const MAX_WAITING_THREADS: usize = 16;
