@@ -11,6 +11,7 @@ import (
 // Parts lists the workloads for those figures of the performance page that [Peers] don't measure.
 // Each has a block of the page: a table with a row for each figure, and a column for each variant.
 var Parts = []Workload{
+	part("latency", "latency of the Go client at a fixed rate, in async and quorum mode", 10, latencyOfModes),
 	part("outages", "a client's time without a lock when the active node is stopped, cut off or paused", 5, outages),
 	part("holders", "the time until the next waiter has the lock of a holder that fails, beside PostgreSQL and etcd", 3, failingHolders),
 	part("slow-disk", "quorum mode and etcd on ext4 with 1 ms per write; needs root", 5, onSlowDisk),
