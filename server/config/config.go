@@ -315,6 +315,7 @@ func (c *Config) check() error {
 	if c.StateDir, err = filepath.Abs(c.StateDir); err != nil {
 		return fmt.Errorf("--state-dir: %w", err)
 	}
+	c.warnOfTemporaryStateDir()
 	c.reloadable = c.sources() // before the files are read, to miss no change
 	if err := c.readSecrets(); err != nil {
 		return err

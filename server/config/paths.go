@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/stile-lock/stile/server/internal/access"
 )
 
 // leftovers are what a shell would have removed from a path or replaced. YAML, systemd and
@@ -74,6 +76,20 @@ func (c *Config) checkPaths(app *kong.Application, placeholder string) error {
 		}
 	}
 	return nil
+}
+
+// warnOfTemporaryStateDir needs an absolute StateDir. With PrivateTmp, as in the packaged unit, a service gets
+// its own /tmp and /var/tmp, which systemd deletes when the service stops. Another unit may keep them, so the node starts.
+func (c *Config) warnOfTemporaryStateDir() {
+	if c.Replication != "quorum" || !access.UnderSystemd() {
+		return
+	}
+	for _, temporary := range []string{"/tmp", "/var/tmp"} {
+		if strings.HasPrefix(c.StateDir+"/", temporary+"/") {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("--state-dir %s is in %s, where systemd can delete a service's files at each stop, "+
+				"so the node can lose all locks: use a permanent directory, such as /var/lib/stile", c.StateDir, temporary))
+		}
+	}
 }
 
 // configFiles returns the settings files that were given. The last one is in force.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -95,4 +96,34 @@ func TestRelativeStateDirInQuorumMode(t *testing.T) {
 			t.Errorf("%s: %q", dir, c.Warnings)
 		}
 	}
+}
+
+func TestTemporaryStateDirUnderSystemd(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no /tmp")
+	}
+	clean(t)
+	t.Setenv("INVOCATION_ID", "1")
+	t.Setenv("NOTIFY_SOCKET", "/run/systemd/notify")
+	for dir, want := range map[string]string{
+		"/tmp":                  "--state-dir /tmp is in /tmp, where systemd can delete",
+		"/tmp/stile":            "--state-dir /tmp/stile is in /tmp, where systemd can delete",
+		"/var/lib/../tmp/stile": "--state-dir /var/tmp/stile is in /var/tmp, where systemd can delete",
+	} {
+		warns(t, want, "--replication=quorum", "--state-dir", dir)
+	}
+
+	wantNoWarning := func(mode, dir string) {
+		t.Helper()
+		c := parse(t, "--replication", mode, "--state-dir", dir)
+		if len(c.Warnings) > 0 {
+			t.Errorf("%s in %s mode: %q", dir, mode, c.Warnings)
+		}
+	}
+	wantNoWarning("quorum", "/var/lib/stile")
+	wantNoWarning("quorum", "/tmpfiles/stile")
+	wantNoWarning("quorum", "/srv/tmp/stile")
+	wantNoWarning("async", "/tmp/stile")
+	t.Setenv("NOTIFY_SOCKET", "") // as in a desktop's terminal
+	wantNoWarning("quorum", "/tmp/stile")
 }

@@ -69,3 +69,8 @@ func failedPath(err error, fallback string) string {
 	}
 	return fallback
 }
+
+// UnderSystemd reports whether the process is a service of systemd. A desktop's terminal has only the first of these variables.
+func UnderSystemd() bool {
+	return os.Getenv("INVOCATION_ID") != "" && os.Getenv("NOTIFY_SOCKET") != ""
+}

@@ -27,7 +27,7 @@ func inspect(as use, path, failed string) (r refusal, found bool) {
 
 func findPlatform() platform {
 	switch {
-	case os.Getenv("INVOCATION_ID") != "" && os.Getenv("NOTIFY_SOCKET") != "": // a desktop's terminal has only the first
+	case UnderSystemd():
 		return systemd
 	case os.Getenv("KUBERNETES_SERVICE_HOST") != "":
 		return kubernetes
