@@ -116,7 +116,7 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		return nil, fmt.Errorf("--tls-cert %s is valid from %s to %s, and now it is %s: get a new one, or set the clock", f.Cert,
 			cert.Leaf.NotBefore.Format(time.RFC3339), cert.Leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
-	if info, err := os.Stat(f.Key); err == nil && disk.Public(info) {
+	if info, err := os.Stat(f.Key); err == nil && disk.Public(f.Key, info) {
 		l.warnings = append(l.warnings, "every user of this machine can read "+f.Key+": chmod 600 it")
 	}
 	if w := f.doubts(cert.Leaf); w != "" {

@@ -108,7 +108,7 @@ func secretsIn(file userfile.File, setting, name string, most int) ([][]byte, er
 
 // publicWarning returns a warning if everybody can read a secret file, or else "".
 func publicWarning(file userfile.File, name string) string {
-	if file.Err != nil || !disk.Public(file.Info) {
+	if file.Err != nil || !disk.Public(name, file.Info) {
 		return ""
 	}
 	return "every user of this machine can read " + name + ": chmod 600 it"

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 )
 
 // Lock locks a file against other processes, or fails at once. They can still read it. The system
@@ -41,8 +42,14 @@ func MakeDir(dir string) error {
 
 // Public reports whether every user can read a regular file. On Windows the mode does not tell,
 // and the result is false.
-func Public(info fs.FileInfo) bool {
-	return runtime.GOOS != "windows" && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0
+//
+// The mode does not tell in /run/secrets either. Docker mounts a container's secrets there, with the owner that
+// they have on the host. They must be readable by all for the container's user, and a directory on the host protects them.
+func Public(name string, info fs.FileInfo) bool {
+	if runtime.GOOS == "windows" || strings.HasPrefix(name, "/run/secrets/") {
+		return false
+	}
+	return info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0
 }
 
 // Space returns how many bytes this process may still write to the volume of a directory, and its size.

@@ -1,9 +1,12 @@
 package disk
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"testing/fstest"
 )
 
 func TestLock(t *testing.T) {
@@ -44,5 +47,30 @@ func TestSyncDir(t *testing.T) {
 	}
 	if err := SyncDir(filepath.Join(dir, "missing")); !os.IsNotExist(err) {
 		t.Errorf("a missing directory: %v", err)
+	}
+}
+
+func TestPublic(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the mode does not tell who can read a file")
+	}
+	for _, tt := range []struct {
+		name string
+		mode fs.FileMode
+		want bool
+	}{
+		{"/etc/stile/secret", 0o644, true},
+		{"/etc/stile/secret", 0o640, false},
+		{"/run/secrets/clients", 0o644, false},
+		{"/run/secrets-old/clients", 0o644, true},
+	} {
+		info, err := fs.Stat(fstest.MapFS{"file": {Mode: tt.mode}}, "file")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := Public(tt.name, info)
+		if got != tt.want {
+			t.Errorf("%s with the mode %o: got %v, want %v", tt.name, tt.mode, got, tt.want)
+		}
 	}
 }
