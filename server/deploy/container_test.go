@@ -220,11 +220,27 @@ func TestCompose(t *testing.T) {
 			t.Errorf("the guide makes the secret %s; it is read from %q", s, got)
 		}
 	}
-	user, _, _ := strings.Cut(regexp.MustCompile(`(?m)^USER (\S+)$`).FindStringSubmatch(read(t, "docker/Dockerfile"))[1], ":")
-	if !strings.Contains(guide, "chown "+user+" secrets/*") {
-		t.Errorf("the image's user %s can't read the secrets", user)
+	// The image's user is another user of the host under rootless Docker, so no owner is right for all.
+	if !strings.Contains(guide, "\nchmod 644 secrets/*") {
+		t.Error("the image's user can't read the secrets")
+	}
+	if !strings.Contains(guide, "\nmkdir -m 700 secrets") {
+		t.Error("every user of the host can read the secrets")
 	}
 	if len(volumes) != 3 || len(ports) != 3 {
 		t.Errorf("two nodes share something: volumes %v, ports %v", volumes, ports)
+	}
+}
+
+func TestFilesOfTheComposeGuideAreIgnored(t *testing.T) {
+	for file, patterns := range map[string][]string{
+		"../../.gitignore":               {"/server/deploy/docker/secrets/", "/server/deploy/docker/.env"},
+		"docker/Dockerfile.dockerignore": {"server/deploy/docker/secrets", "server/deploy/docker/.env"},
+	} {
+		for _, pattern := range patterns {
+			if !strings.Contains(read(t, file), "\n"+pattern+"\n") {
+				t.Errorf("%s lacks %s", file, pattern)
+			}
+		}
 	}
 }
