@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh and installs set these variables
 # Runs the three blocks with which each client's README opens, as they stand, in the current directory:
-# the install, a program, and a test.
+# the install, a program, and a test. Where the first block installs from git, which .ci/installs checks, the
+# fourth block takes its place: it installs from a registry.
 
 # block README N prints the Nth fenced block.
 block() {
@@ -28,17 +29,17 @@ without_go() {
   ! has go || die "Go is still in the PATH: $PATH"
 }
 
-# run_install README runs the first block, and sets address. If the block starts no node, the stiled in the PATH serves.
+# run_install README N runs that block, and sets address. If the block starts no node, the stiled in the PATH serves.
 run_install() {
   local log commands
   log=$(mktemp "$work/install.XXXXXX")
-  commands=$(block "$1" 1)
+  commands=$(block "$1" "$2")
   # In a process group of its own, by which its node is stopped.
   set -m
   STILE_LISTEN=127.0.0.1:0 STILE_ADMIN=off bash -ec "$commands" </dev/null >"$log" 2>&1 &
   set +m
   stop_at_exit "-$!"
-  wait $! || die "$(cat "$log")"$'\n'"The first block of $1 failed."
+  wait $! || die "$(cat "$log")"$'\n'"Block $2 of $1 failed."
   if grep -qE '&( +#.*)?$' <<<"$commands"; then await_node "The node of $1" "$log"; else serve stiled; fi
 }
 
@@ -66,7 +67,7 @@ run_program_and_test() {
 opening_go() (
   export GOBIN=$PWD/../bin
   first_in_path "$GOBIN"
-  run_install docs/go-client.md
+  run_install docs/go-client.md 1
   run_program_and_test docs/go-client.md '^ok[[:space:]]+[^ ]+[[:space:]]+[0-9.]+s$'
 )
 
@@ -74,7 +75,7 @@ opening_python() (
   python3 -m venv ../venv
   without_go
   first_in_path "$PWD/../venv/bin"
-  run_install client/python/README.md
+  run_install client/python/README.md 4
   got_pypi ../venv
   run_program_and_test client/python/README.md '[1-9][0-9]* passed'
 )
@@ -82,7 +83,7 @@ opening_python() (
 opening_typescript() (
   echo '{}' >package.json
   without_go
-  run_install client/typescript/README.md
+  run_install client/typescript/README.md 4
   got_npm
   run_program_and_test client/typescript/README.md ' pass [1-9]'
 )
@@ -118,7 +119,7 @@ opening_rust() (
   quiet cargo init --vcs none --name stile-first
   without_go
   first_in_path "$(binaries)"
-  run_install client/rust/README.md
+  run_install client/rust/README.md 4
   got_crates
   run_program_and_test client/rust/README.md 'ok\. [1-9][0-9]* passed'
 )
