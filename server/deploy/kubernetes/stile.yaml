@@ -1,9 +1,10 @@
 # Stile is not published yet, and a registry's image with the name below is not ours.
 # Run `make image IMAGE=NAME` in a clone, push the image to your registry, and name it below.
 #
-# Three nodes. First make the secrets, in the namespace of your choice: for clients,
-# for operators who may force-release locks, for monitoring (read-only, optional), and
-# for the nodes among themselves.
+# Three nodes in async mode. If in doubt, choose ../kubernetes-quorum instead.
+#
+# First make the secrets, in the namespace of your choice: for clients, for operators who may
+# force-release locks, for monitoring (read-only, optional), and for the nodes among themselves.
 #
 #   secret() { head -c 24 /dev/urandom | base64 | tr -d '/+='; }
 #   kubectl create secret generic stile --from-literal=clients="$(secret)" \

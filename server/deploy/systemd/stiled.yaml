@@ -20,7 +20,8 @@ state-dir: /var/lib/stile
 
 # By default, a restart of a single node frees all locks. In quorum mode, the node keeps
 # them in `state-dir`. The restart that changes the mode frees them one last time. In a
-# cluster, all nodes need the same mode: stop all of them before you change it.
+# cluster, all nodes need the same mode: stop all of them before you change it. If in doubt,
+# choose quorum mode.
 #
 #replication: quorum
 
