@@ -170,17 +170,24 @@ func (q *acquire) timedOut(ctx context.Context, perhapsHeld bool, roleMoved func
 	}
 	if h != nil && h.Holding != nil {
 		p.Detail += " (" + h.text + ")"
-		if h.By == q.caller.name {
+		if q.mayBeRetryOf(h) {
 			p.Detail += mayBeOwnGrant
 		}
 	}
 	return p
 }
 
+// mayBeRetryOf reports whether the holder can be an earlier attempt of this request. A retry with an Idempotency-Key
+// would have got that attempt's grant.
+func (q *acquire) mayBeRetryOf(h *holder) bool {
+	return q.idempotencyKey == nil && h.By == q.caller.name && q.hasValueOf(h)
+}
+
 // mayBeOwnGrant is for a caller that has not got the response to an earlier attempt. Only the caller can tell whether
 // the grant is its own: all programs of a machine have the same name by default.
-const mayBeOwnGrant = ". The holder has your name. If its name or value shows that it is your own earlier attempt, " +
-	"release it with DELETE and the holder's token. To avoid that, send each attempt with the same Idempotency-Key"
+const mayBeOwnGrant = ". If an earlier attempt of yours got no response, it may be the holder. By default, all callers of a machine " +
+	"have the same name. Only if the holder's name or value is yours alone, release it with DELETE and the holder's token. " +
+	"To make retries safe, send each attempt with the same Idempotency-Key"
 
 // refused returns the problem for a refusal, or nil to go on with the spare nonce: if this request has
 // spent its nonce itself, the caller has not seen how that ended (SPEC.md 13.7). But a caller with an

@@ -370,13 +370,16 @@ func TestAPollingCallerKeepsOneConnection(t *testing.T) {
 func TestARetryThatMeetsItsOwnGrant(t *testing.T) {
 	const advice = "release it with DELETE and the holder's token"
 	run(t, func(w *world) {
-		w.send("POST /v1/locks/k?name=ann").want("200")
+		w.send("POST /v1/locks/k?name=ann&value=a").want("200")
 		w.route("other:1")
-		for _, retry := range []string{"", "&wait=2", "\nIdempotency-Key: new"} {
-			w.send("POST /v1/locks/k?name=ann"+retry).want("409", `"code":"timeout"`, advice, `"holder":{"token":"1"`)
+		for _, retry := range []string{"", "&wait=2"} {
+			w.send("POST /v1/locks/k?name=ann&value=a"+retry).want("409", `"code":"timeout"`, advice, `"holder":{"token":"1"`)
 		}
-		if got := <-w.send("POST /v1/locks/k?name=bob").response; !strings.HasPrefix(got, "409") || strings.Contains(got, advice) {
-			t.Errorf("another caller gets %s", got)
+		for _, other := range []string{"name=bob&value=a", "name=ann&value=b", "name=ann", "name=ann&value=a\nIdempotency-Key: new"} {
+			got := <-w.send("POST /v1/locks/k?" + other).response
+			if !strings.HasPrefix(got, "409") || strings.Contains(got, "DELETE") {
+				t.Errorf("another caller with %q gets %s", other, got)
+			}
 		}
 		w.send("DELETE /v1/locks/k?token=1").want("200")
 		w.send("POST /v1/locks/k?name=ann").want("200")

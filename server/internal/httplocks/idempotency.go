@@ -95,6 +95,11 @@ func (q *acquire) otherValue() (p *problem, known bool) {
 
 func (q *acquire) unescaped() string { return string(protocol.AppendUnescaped(nil, q.value)) }
 
+func (q *acquire) hasValueOf(h *holder) bool {
+	text, hexadecimal := textOrHex([]byte(q.unescaped()))
+	return h.Value == text && h.ValueHex == hexadecimal
+}
+
 // othersGrant refuses a grant that was made for an earlier request with another value. The protocol repeats
 // a grant whatever the value (SPEC.md 9.5), and a standby may not have the grant yet.
 func (q *acquire) othersGrant(ctx context.Context, a *answer) *problem {
@@ -107,8 +112,7 @@ func (q *acquire) othersGrant(ctx context.Context, a *answer) *problem {
 		return p
 	}
 	h, _ := q.holder(ctx, protocol.NoQueue) // a cluster that can't tell has no values
-	text, hexadecimal := textOrHex([]byte(q.unescaped()))
-	if h != nil && h.Token == a.Token && (h.Value != text || h.ValueHex != hexadecimal) {
+	if h != nil && h.Token == a.Token && !q.hasValueOf(h) {
 		return reused("value")
 	}
 	return nil
