@@ -46,10 +46,11 @@ func parseForwarded(entry string) (from netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(ip.Unmap().WithZone(""), from.Port()), err == nil
 }
 
-// hasHungUp reports whether the kernel knows that the client has closed its connection.
+// hasHungUp reports whether the kernel knows that the client has closed or reset its connection. HAProxy
+// resets the connection of a request that it gives up.
 func hasHungUp(nc net.Conn) bool {
 	tcp, ok := socketOf(nc).(*net.TCPConn)
-	return ok && tcpstate.ClosedByPeer(tcp)
+	return ok && tcpstate.Ended(tcp)
 }
 
 // socketOf returns the connection below TLS and below the PROXY protocol.

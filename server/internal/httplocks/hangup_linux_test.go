@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"syscall"
 	"testing"
 
 	"github.com/stile-lock/stile/server/internal/proxyproto"
@@ -19,9 +20,9 @@ type layer struct {
 
 func (l layer) NetConn() net.Conn { return l.below }
 
-// socket returns the accepted end of a real connection, as with proxy-protocol. With hangUp, the
-// kernel knows that the client has closed it.
-func socket(t *testing.T, hangUp bool) net.Conn {
+// socket returns the accepted end of a real connection, as with proxy-protocol. The kernel knows
+// whether the client has left it "open", or has ended it with a "close" or a "reset".
+func socket(t *testing.T, end string) net.Conn {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -37,10 +38,13 @@ func socket(t *testing.T, hangUp bool) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = accepted.Close() })
-	if hangUp {
+	if end == "reset" {
+		_ = client.(*net.TCPConn).SetLinger(0)
+	}
+	if end != "open" {
 		_ = client.Close()
 		_, err = accepted.Read(make([]byte, 1))
-		if !errors.Is(err, io.EOF) {
+		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 			t.Fatalf("the read ends with %v", err)
 		}
 	}
@@ -50,8 +54,8 @@ func socket(t *testing.T, hangUp bool) net.Conn {
 // A node that wakes from a pause finds requests whose callers have gone. The request travels through a pipe that stays
 // open, because net/http would notice the end of a real connection at a random moment.
 func TestARequestOfACallerThatHasGoneTakesNoLock(t *testing.T) {
-	for hangUp, held := range map[bool]int{false: 1, true: 0} {
-		tcp := socket(t, hangUp)
+	for end, held := range map[string]int{"open": 1, "close": 0, "reset": 0} {
+		tcp := socket(t, end)
 		run(t, func(w *world) {
 			ours, theirs := net.Pipe()
 			defer func() { _ = ours.Close() }()
