@@ -161,7 +161,13 @@ final class LockServer
 final class HttpLock
 {
     private const POLL = 5.0; // the longest wait of one request, in seconds; proxies end long requests
+    private const RESERVE = 262_144; // bytes of memory for the releases after the script has reached its memory_limit
 
+    /** @var array<int, self>|null the locks whose run has not ended; null before the first run */
+    private static ?array $running = null;
+    private static ?string $reserve = null;
+
+    private ?int $owner = null; // the process that must still release or cancel; a forked child must not
     private string $id;
     private ?string $token = null;
     private float $deadline = 0.0;
@@ -173,6 +179,12 @@ final class HttpLock
         $this->id = bin2hex(random_bytes(16));
     }
 
+    /** This is for an exit in a shutdown function, after which PHP skips the other shutdown functions. */
+    public function __destruct()
+    {
+        $this->abandon();
+    }
+
     /**
      * @template T
      * @param callable(string, Closure(float=): float): T $work
@@ -180,22 +192,62 @@ final class HttpLock
      */
     public function run(float $wait, callable $work): mixed
     {
+        $this->owner = self::process();
+        $this->abandonAtShutdown();
         try {
             $token = $this->acquire($wait);
             $result = $work($token, $this->renewFor(...));
-        } catch (Throwable $error) { // also one that a signal handler throws during the wait
-            if ($this->token === null) {
-                $this->cancel();
-            } else {
-                $this->release();
-            }
-            throw $error;
+            $heldToTheEnd = $this->release();
+        } finally { // also after an exception that a signal handler throws during the wait
+            unset(self::$running[spl_object_id($this)]);
+            $this->abandon();
         }
-        $heldToTheEnd = $this->release();
         if (!$heldToTheEnd) {
             throw new LockLost("$this->key: " . ($this->lost ?? 'the lease ended before the work did'));
         }
         return $result;
+    }
+
+    /** Some hosts disable getmypid, together with the functions that fork. */
+    private static function process(): int
+    {
+        return function_exists('getmypid') ? (int) getmypid() : 0;
+    }
+
+    /**
+     * PHP runs no finally at exit or after a fatal error. It never forgets a shutdown function, so all locks share one.
+     * That function queues again behind the others, because an event loop in one of them may go on with the work.
+     */
+    private function abandonAtShutdown(): void
+    {
+        if (self::$running === null) {
+            self::$reserve = str_repeat(' ', self::RESERVE);
+            register_shutdown_function(static function (): void {
+                self::$reserve = null;
+                register_shutdown_function(self::abandonAll(...));
+            });
+        }
+        self::$running[spl_object_id($this)] = $this;
+    }
+
+    private static function abandonAll(): void
+    {
+        foreach (array_reverse(self::$running) as $lock) {
+            $lock->abandon();
+        }
+    }
+
+    /** Ends the wait or the lock, unless that is done already. */
+    private function abandon(): void
+    {
+        if ($this->owner !== self::process()) {
+            return;
+        }
+        if ($this->token === null) {
+            $this->cancel();
+        } else {
+            $this->release();
+        }
     }
 
     private function timeLeft(): float
@@ -278,9 +330,13 @@ final class HttpLock
     private function release(): bool
     {
         $left = $this->timeLeft();
+        if ($this->owner !== self::process()) { // a forked child has returned from the work
+            return $this->lost === null && $left > 0;
+        }
         $params = ['key' => $this->key, 'token' => $this->token];
         $attempt = fn (): LockResponse => LockServer::attempt('DELETE', 'locks', $params);
         $response = LockServer::retrying(min(max($left, 1.0), LockServer::RETRY_FOR), $attempt);
+        $this->owner = null;
         if (!in_array($response->status, [200, 410], true)) {
             error_log("$this->key: not released, so the lock ends with its lease: $response");
         }
@@ -293,5 +349,6 @@ final class HttpLock
     {
         $attempt = fn (): LockResponse => LockServer::attempt('DELETE', 'acquires', ['key' => $this->key], $this->id);
         LockServer::retrying(LockServer::RETRY_FOR, $attempt);
+        $this->owner = null;
     }
 }

@@ -88,15 +88,23 @@ module LockServer
   def self.exchange(method, path, form, id, timeout)
     url = URI("#{ENV.fetch('LOCKS_URL', 'http://127.0.0.1:5627').chomp('/')}/v1/#{path}")
     headers = { 'Authorization' => "Bearer #{ENV.fetch('LOCKS_SECRET', '').strip}", 'Idempotency-Key' => id }.compact
-    options = { use_ssl: url.scheme == 'https', open_timeout: 1, read_timeout: timeout, max_retries: 0 }
-    Net::HTTP.start(url.hostname, url.port, **options) do |http|
+    connect(url, timeout) do |http|
       # Some proxies refuse a DELETE that has a body.
       next http.send_request(method, "#{url.path}?#{form}", nil, headers) if method == 'DELETE'
 
       http.send_request(method, url.path, form, headers.merge('Content-Type' => 'application/x-www-form-urlencoded'))
     end
   end
-  private_class_method :exchange
+
+  def self.connect(url, timeout, &)
+    options = { use_ssl: url.scheme == 'https', read_timeout: timeout, max_retries: 0 }
+    Net::HTTP.start(url.hostname, url.port, **options, open_timeout: 1, &)
+  rescue ThreadError # Ruby 3.2 to 3.4 need a thread for open_timeout, and start none after the main thread has ended
+    raise if url.scheme == 'https' # the kernel limits the time for connecting, but not for a handshake
+
+    Net::HTTP.start(url.hostname, url.port, **options, open_timeout: nil, &)
+  end
+  private_class_method :exchange, :connect
 end
 
 # One lock, from its acquire to its release.
@@ -107,6 +115,7 @@ class HttpLock
     @key = key
     @lease = lease
     @id = SecureRandom.uuid
+    @owner = Process.pid
     @token = nil
     @deadline = 0.0
     @margin = 0.0
@@ -126,6 +135,9 @@ class HttpLock
   private
 
   def now = LockServer.now
+
+  # A forked child runs the same `ensure`, but the lock is its parent's.
+  def forked? = Process.pid != @owner
 
   # The seconds for which the work may go on.
   def time_left = @deadline - @margin - now
@@ -201,7 +213,7 @@ class HttpLock
 
   # This also runs after `return` or `break` in the block. The exception of a failed block must not be replaced.
   def finish(failed)
-    held_to_the_end = release
+    held_to_the_end = forked? ? !@lost && @deadline > now : release
     raise LockLost, "#{@key}: #{@lost || 'the lease ended before the work did'}" unless failed || held_to_the_end
   end
 
@@ -220,6 +232,8 @@ class HttpLock
 
   # An attempt without a response may have been granted, or may still wait.
   def cancel
+    return if forked?
+
     LockServer.retrying(LockServer::RETRY_FOR) { LockServer.attempt('DELETE', 'acquires', { key: @key }, id: @id) }
   end
 end
