@@ -329,6 +329,9 @@ func TestRetryForWithAWrongSecret(t *testing.T) {
 		_, err := c.Acquire(bg, "k")
 		wantErr(t, err, ErrNoConnection, DidNotHappen)
 		w.wantMs("the error came", 5)
+		if !strings.Contains(err.Error(), "no connection to any server: the secret is missing or wrong (") {
+			t.Errorf("the error does not name the secret: %v", err)
+		}
 		for _, a := range err.(*Error).Addrs {
 			var refused *ServerError
 			if !errors.As(a.Err, &refused) || refused.Code != protocol.CodeUnauthorized {

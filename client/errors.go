@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,8 +47,8 @@ var (
 	// ErrDetached is the cause of a lock's context after [Lock.Detach].
 	ErrDetached error = machine.Reason("detached")
 
-	// ErrNoConnection: no server could be reached. The message lists every
-	// address with its reason.
+	// ErrNoConnection: no server could be reached, or none has accepted the secret.
+	// The message lists every address with its reason.
 	ErrNoConnection error = machine.Reason("no connection to any server")
 
 	// ErrNoActive: servers answered, but none of them serves at the moment
@@ -171,6 +172,13 @@ type AddrError struct {
 	Err error
 }
 
+func (a AddrError) refusesSecret() bool { return isUnauthorized(a.Err) }
+
+func isUnauthorized(err error) bool {
+	e, found := errors.AsType[*ServerError](err)
+	return found && e.Code == protocol.CodeUnauthorized
+}
+
 // Error returns the whole reason on one line.
 func (e *Error) Error() string {
 	var b strings.Builder
@@ -181,6 +189,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(": ")
 	b.WriteString(e.Err.Error())
+	if errors.Is(e.Err, ErrNoConnection) && slices.ContainsFunc(e.Addrs, AddrError.refusesSecret) {
+		b.WriteString(": the secret is missing or wrong")
+	}
 	lease := e.lostLease()
 	if lease > 0 {
 		fmt.Fprintf(&b, " (the lease was %v)", lease)

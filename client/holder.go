@@ -94,17 +94,13 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 
 // refusesSecret reports whether the active server, or every address, has refused the secret.
 func refusesSecret(err error) bool {
-	refused := func(err error) bool {
-		e, ok := errors.AsType[*ServerError](err)
-		return ok && e.Code == protocol.CodeUnauthorized
-	}
 	e, _ := errors.AsType[*Error](err)
 	for _, a := range e.Addrs {
-		if !refused(a.Err) {
+		if !isUnauthorized(a.Err) {
 			return false
 		}
 	}
-	return len(e.Addrs) > 0 || refused(err)
+	return len(e.Addrs) > 0 || isUnauthorized(err)
 }
 
 // who is [machine.Machine.Who]. isNamed says that the server has told By, HeldFor and Waiting.

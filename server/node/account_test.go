@@ -194,6 +194,7 @@ func TestLosingARight(t *testing.T) {
 			t.Errorf("the watcher received %q", got)
 		}
 		as("").want("H 1 me a", "E H 1 unauthorized")
+		as("").want("H 1 me", "E H 1 unauthorized this node asks for a secret, but the client has sent none")
 		root.want("W other", "W other 2")
 		time.Sleep(30 * time.Second)
 		root.want("W other", "E W other not-held")

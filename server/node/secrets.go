@@ -15,6 +15,9 @@ import (
 	"github.com/stile-lock/stile/server/transport"
 )
 
+// noSecretGiven appears in the errors of all clients, whose users don't know the wire.
+const noSecretGiven = "this node asks for a secret, but the client has sent none"
+
 // maxWrongSecrets is how many wrong secrets end a connection.
 const maxWrongSecrets = 3
 
@@ -79,9 +82,9 @@ func (c *conn) checkSecret() (account *accounts.Account, ok, goOn bool) {
 		}
 		c.logUnauthorized("no secret given")
 		if n.cfg.Accounts != nil && c.certificate() != nil {
-			refuse("the certificate names no account, so this node asks for a secret: H 1 name secret")
+			refuse("the certificate names no account, so " + noSecretGiven)
 		} else {
-			refuse("this node asks for a secret: H 1 name secret")
+			refuse(noSecretGiven)
 		}
 		return nil, false, c.wrongSecrets < maxWrongSecrets
 	}

@@ -352,7 +352,12 @@ def test_secrets(tmp_path: Path, given: str) -> None:
             assert free(locks, "door")
         with (
             stile.Client(node.addresses, secret="wrong") as locks,
-            pytest.raises(stile.StileError, match="unauthorized"),
+            pytest.raises(stile.NoConnection, match=r"the secret is missing or wrong \(.*unauthorized wrong secret\)"),
+        ):
+            locks.acquire("door")
+        with (
+            stile.Client(node.addresses) as locks,
+            pytest.raises(stile.NoConnection, match=r"the secret is missing or wrong \(.*the client has sent none\)"),
         ):
             locks.acquire("door")
 

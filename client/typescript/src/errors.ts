@@ -45,7 +45,7 @@ export class LeaseLostError extends StileError {
 /** Another caller has resumed this lock, and holds it (SPEC.md 13.22). Its `name` stays "LeaseLostError". */
 export class AlreadyResumedError extends LeaseLostError {}
 
-/** No server could be reached. The message has the reason for each address. */
+/** No server could be reached, or none has accepted the secret. The message has the reason for each address. */
 export class NoConnectionError extends StileError {
 	declare name: "NoConnectionError";
 	static {

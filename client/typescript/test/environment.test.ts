@@ -102,7 +102,7 @@ test("the variables lead to a real node that asks for a secret and a certificate
 	await using locks = connectFromEnv(patient);
 	assert.equal(await locks.lock("door", () => server.isHeld("door")), true);
 	await using wrong = connectFromEnv({ ...patient, secret: "wrong" });
-	await assert.rejects(wrong.acquire("door"), /unauthorized/);
+	await assert.rejects(wrong.acquire("door"), /the secret is missing or wrong \(.*unauthorized/);
 	// A new connection reads the files again.
 	await using late = connectFromEnv(patient);
 	file("ca.pem", "gone");

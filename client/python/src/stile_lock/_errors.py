@@ -56,7 +56,7 @@ class AlreadyResumed(NotHeld):
 
 
 class NoConnection(StileError):
-    """No server could be reached. The message has the reason for each address."""
+    """No server could be reached, or none has accepted the secret. The message has the reason for each address."""
 
 
 class NoActive(StileError):

@@ -26,6 +26,7 @@ fn secret_file_is_read_for_each_connection() {
     assert_outcome(&locks, "client-secret: No such file");
     fs::write(&file, "wrong\n").unwrap();
     assert_outcome(&locks, "unauthorized");
+    assert_outcome(&locks, "the secret is missing or wrong (");
     assert_eq!(locks.watch("door").next().unwrap().unwrap_err().code(), Some("unauthorized"));
     fs::write(&file, "open-sesame\n").unwrap();
     assert_outcome(&locks, "Ok(Lock");

@@ -182,11 +182,9 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	}
 
 	private unserved(isConnected: boolean): StileError {
-		const text = this.isCrowded
-			? "the connections are full"
-			: isConnected
-				? "no server is active"
-				: "no server could be reached";
+		const whyUnconnected = this.machine.pool.isUnauthorized ? "the secret is missing or wrong" : "no server could be reached";
+		const whyUnserved = isConnected ? "no server is active" : whyUnconnected;
+		const text = this.isCrowded ? "the connections are full" : whyUnserved;
 		const Kind = isConnected && !this.isCrowded ? NoActiveError : NoConnectionError;
 		return new Kind(`${this.name}: ${text} (${this.reasons})`, this.mayHaveHappened);
 	}

@@ -43,6 +43,9 @@ class Pool:
     def refuses_secret(self) -> bool:
         return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
 
+    def why_unconnected(self) -> str:
+        return "the secret is missing or wrong" if self.refuses_secret() else "no server could be reached"
+
     # The rotation
 
     def rotation(self) -> Iterator[tuple[Endpoint, Conn]]:

@@ -94,7 +94,7 @@ class Resume(Script):
         """The caller has given no wait, so it expects the errors of an acquire without one."""
         if any(self.machine.pool.rotation()):
             return NoActive(f"{self._name}: no server is active: {error}")
-        return NoConnection(f"{self._name}: no server could be reached: {error}")
+        return NoConnection(f"{self._name}: {self.machine.pool.why_unconnected()}: {error}")
 
     def _check_claim(self) -> None:
         if not self.grants[0].check(self._now):

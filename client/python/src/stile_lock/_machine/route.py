@@ -238,6 +238,8 @@ class Routed(Call):
             elif not dialling:
                 inactive = connected and not self._crowded
                 what = "no server is active" if inactive else "no server could be reached"
+                if not connected:
+                    what = machine.pool.why_unconnected()
                 kind = NoActive if inactive else NoConnection
                 self._fail(kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost), now)
                 return

@@ -290,8 +290,12 @@ impl Acquire {
         } else if is_connected {
             self.fail(self.unserved(ErrorKind::NoActive, "no server is active", m), m);
         } else {
-            let error = self.unserved(ErrorKind::NoConnection, "cannot connect to any server", m);
             let code = m.pool.regular().find_map(|endpoint| endpoint.refusal.as_deref());
+            let problem = match code {
+                Some("unauthorized") => "the secret is missing or wrong",
+                _ => "cannot connect to any server",
+            };
+            let error = self.unserved(ErrorKind::NoConnection, problem, m);
             self.fail(error.with_code(code), m);
         }
     }

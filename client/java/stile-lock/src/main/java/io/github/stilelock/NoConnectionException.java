@@ -1,6 +1,9 @@
 package io.github.stilelock;
 
-/** No server could be reached. The message has the reason for each address. */
+/**
+ * No server could be reached, or none has accepted the secret. The message has the reason for each
+ * address.
+ */
 public final class NoConnectionException extends StileException {
   private static final long serialVersionUID = 1L;
 

@@ -57,6 +57,7 @@ class ConnectTest {
     try (TestServer node = new TestServer("--secret-file=" + right);
         Stile locks = Stile.builder(node.addresses()).secretFile(ours).connect()) {
       awaitFailure(locks, "unauthorized");
+      awaitFailure(locks, "the secret is missing or wrong (");
       assertThatThrownBy(locks.watch("door")::next).isInstanceOf(RefusedException.class);
       Files.writeString(ours, "open-sesame\r\n");
       await()

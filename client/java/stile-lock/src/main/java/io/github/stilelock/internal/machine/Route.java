@@ -213,12 +213,19 @@ final class Route {
     } else if (connected) {
       String message = call + ": no server is active " + this;
       call.giveUp(new NoActiveException(message, call.mayHaveHappened()), now);
-    } else if (call instanceof Query
-        && machine.pool.endpoints.stream().anyMatch(Endpoint::isUnauthorized)) {
-      // A watch outlasts servers that cannot be reached, but must not hide a wrong secret.
-      call.giveUp(new RefusedException(call + ": refused " + this, false, "unauthorized"), now);
     } else {
-      String message = call + ": no server could be reached " + this;
+      failUnconnected(now);
+    }
+  }
+
+  private void failUnconnected(long now) {
+    boolean refused = machine.pool.endpoints.stream().anyMatch(Endpoint::isUnauthorized);
+    String problem = refused ? "the secret is missing or wrong" : "no server could be reached";
+    String message = call + ": " + problem + " " + this;
+    if (refused && call instanceof Query) {
+      // A watch outlasts servers that cannot be reached, but must not hide a wrong secret.
+      call.giveUp(new RefusedException(message, false, "unauthorized"), now);
+    } else {
       call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
     }
   }
