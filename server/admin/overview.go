@@ -28,7 +28,8 @@ type overview struct {
 	Time    time.Time `json:"time"`
 	Started time.Time `json:"started"`
 	Node    string    `json:"node"`
-	Version string    `json:"version"` // the release
+	Version string    `json:"version"`
+	Release string    `json:"release"` // the name by which the peers know this build
 	Changes []change  `json:"changes"` // the newest first
 	// Busiest are the keys with the longest queues, Longest those held the longest,
 	// as of TopTime.
@@ -77,7 +78,8 @@ func (o *overviews) get(ctx context.Context, s *Server) *overview {
 
 func (s *Server) newOverview(t *top) *overview {
 	return &overview{
-		state: s.state(), Time: instant(time.Now()), Started: s.cfg.Started.UTC(), Node: s.cfg.Addr, Version: buildinfo.Version(),
+		state: s.state(), Time: instant(time.Now()), Started: s.cfg.Started.UTC(), Node: s.cfg.Addr,
+		Version: buildinfo.Version(), Release: buildinfo.Release(),
 		Changes: s.changes(), Busiest: entriesOf(t.busiest), Longest: entriesOf(t.longest), TopTime: t.time(), scanned: scannedOf(t.scan),
 	}
 }

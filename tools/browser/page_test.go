@@ -88,6 +88,10 @@ func TestFailover(t *testing.T) {
 	two.shows("#changes", "Node 0, "+addr(1)+", is active")
 	two.shows("#nodes li:nth-child(2)", "this node", "Lag none")
 	two.shows("#nodes li:nth-child(1)", "Release ", ", supports up to cluster version ")
+	releases := strings.Split(two.text("#nodes dd:last-child"), "\n")
+	if len(releases) != 3 || releases[1] != releases[0] {
+		t.Errorf("the nodes run one program, but the page shows the releases %q", releases)
+	}
 	two.shows("#nodes-note", "; cluster version ")
 	one.picture("empty")
 

@@ -448,7 +448,7 @@ function lagOf(e, n) {
 
 function nodesOf(e) {
   const c = e.cluster;
-  const self = { ...c, self: true, addr: e.node, reachable: true, release: e.version, max_cluster_version: e.max_cluster_version };
+  const self = { ...c, self: true, addr: e.node, reachable: true, release: e.release ?? e.version, max_cluster_version: e.max_cluster_version };
   return [self, ...c.peers].sort((a, b) => a.rank - b.rank);
 }
 
