@@ -22,7 +22,7 @@ type Certificate struct {
 	Features string    `json:"features"` // digest of the feature files
 	// Safety is "passed", "failed" or "not checked" for a client or a cluster: see Safe.
 	Safety string `json:"safety,omitempty"`
-	// CheckByHand lists what a safe client or cluster must do beyond its scenarios.
+	// CheckByHand lists what a safe client, server or cluster must do beyond its scenarios.
 	CheckByHand []string  `json:"check_by_hand,omitempty"`
 	Profiles    []Profile `json:"profiles"`
 	Results     []Result  `json:"results"`
@@ -104,9 +104,7 @@ func NewCertificate(run *Run) *Certificate {
 		c.Profiles = append(c.Profiles, p)
 	}
 	c.Safety = string(c.safety())
-	if c.safety() == safetyPassed {
-		c.CheckByHand = c.byHand()
-	}
+	c.CheckByHand = c.byHand()
 	return c
 }
 

@@ -36,10 +36,23 @@ var clusterByHand = []string{
 	"The rules for priority and for majorities also hold with more than three nodes.",
 }
 
+// serverByHand is the same for a single server, which the suite can't restart or configure. The manual has the same list.
+var serverByHand = []string{
+	"Tokens go on rising after a restart, also after a crash or a power cut, and if the clock has gone back.",
+	"Leases and waits run on a monotonic clock.",
+	"No change of a limit or a setting shortens a lease that was granted.",
+}
+
 func (c *Certificate) isOfCluster() bool { return c.Half == "cluster" }
 
+// byHand returns nothing until the scenarios on which safety rests have passed.
 func (c *Certificate) byHand() []string {
-	if c.isOfCluster() {
+	switch {
+	case c.Half == "server" && slices.Contains(c.Passed(), "core"):
+		return slices.Clone(serverByHand)
+	case c.safety() != safetyPassed:
+		return nil
+	case c.isOfCluster():
 		return slices.Clone(clusterByHand)
 	}
 	return slices.Clone(byHand)

@@ -104,6 +104,18 @@ func TestAServerHasNoWordOnSafety(t *testing.T) {
 	}
 }
 
+func TestACertifiedServerHasChecksByHand(t *testing.T) {
+	for outcome, want := range map[Outcome]bool{Passed: true, Failed: false} {
+		run := clientRun(outcome, "core")
+		run.Half = "server"
+		for _, write := range []func(io.Writer, *Run) error{terminal, HTML, WriteCertificate} {
+			if text := written(t, write, run); strings.Contains(text, serverByHand[0]) != want {
+				t.Errorf("%s:\n%s", outcome, text)
+			}
+		}
+	}
+}
+
 func TestSafetyCannotBeClaimed(t *testing.T) {
 	known := map[string]Known{"C-1.1-a": {Profile: "core", Must: true}, "C-1.1-b": {Profile: "core", Must: true, Safe: true}}
 	if problems := NewCertificate(clientRun(Passed, Safe, "core")).Verify("", known); problems != nil {
@@ -126,7 +138,11 @@ func TestSafetyCannotBeClaimed(t *testing.T) {
 }
 
 func TestTheGuideHasTheChecksByHand(t *testing.T) {
-	for page, checks := range map[string][]string{"internals/writing-a-client.md": byHand, "conformance.md": clusterByHand} {
+	for _, c := range []struct {
+		page   string
+		checks []string
+	}{{"internals/writing-a-client.md", byHand}, {"conformance.md", serverByHand}, {"conformance.md", clusterByHand}} {
+		page, checks := c.page, c.checks
 		guide, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
