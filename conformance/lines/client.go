@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
+	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -94,7 +96,12 @@ func (c *Client) Missing(expected string, err error, notes ...string) error {
 	for _, a := range c.Unread {
 		seen = append(seen, "it received "+a.Text)
 	}
-	return c.w.Fail(expected+" on "+c.Name, strings.Join(append(seen, notes...), "; "))
+	failure := c.w.Fail(expected+" on "+c.Name, strings.Join(append(seen, notes...), "; "))
+	// A long stall can end a lease or cause a failover, after which a request may rightly wait.
+	if silent, isSilent := errors.AsType[Silent](err); isSilent && silent.For > suite.Quiet && c.w.Stalled() < suite.Stalled {
+		return stalled.Overdue(silent.For, failure)
+	}
+	return failure
 }
 
 // Quiet fails if a line arrives, or the connection ends, within the time.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/report"
 )
 
@@ -57,6 +58,15 @@ func TestTwoHoldersAreNotForgiven(t *testing.T) {
 	}
 	if stalled != 2*time.Hour {
 		t.Errorf("the step was told of a stall of %v", stalled)
+	}
+}
+
+func TestAStallExcusesOnlyADelayOfItsOwnSize(t *testing.T) {
+	for delay, want := range map[time.Duration]report.Outcome{3 * time.Hour: report.NotJudged, 100 * time.Hour: report.Failed} {
+		result, _, _ := onBusyMachine(t, func(w *World) error { return stalled.Overdue(delay, w.Fail("an answer", "none")) })
+		if result.Outcome != want {
+			t.Errorf("after a stall of 2h, a delay of %v is %s", delay, result.Outcome)
+		}
 	}
 }
 

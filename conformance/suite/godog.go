@@ -14,6 +14,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/report"
 )
 
@@ -194,7 +195,7 @@ func (s *godogScenario) failed(err error) error {
 	}
 	if s.watch != nil && !isUnsafe(err) {
 		stall := s.watch.end(s.late)
-		if stall > SleepOff {
+		if stall > SleepOff && stalled.Explains(s.late.total, err) {
 			return fmt.Errorf("%s failed while this machine stalled for %d ms", scenario.ID, stall.Milliseconds())
 		}
 	}

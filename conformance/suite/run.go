@@ -14,6 +14,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/report"
 )
 
@@ -446,6 +447,9 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		}
 		p.result.Took = w.Now()
 		p.result.Events = w.Transcript()
+		if !stalled.Explains(late.total, err) {
+			off = 0 // the verdict is that of an idle machine
+		}
 		r.verdict(p, err, off, w.couldHideAFault(off))
 		return gctx, nil
 	})

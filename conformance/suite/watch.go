@@ -13,10 +13,10 @@ type watch struct {
 	open map[*lateness]struct{}
 }
 
-// lateness is the longest delay since begin.
+// lateness is the longest delay since begin, and the sum of those that a sleep on an idle machine doesn't have.
 type lateness struct {
-	watch *watch
-	worst time.Duration
+	watch        *watch
+	worst, total time.Duration
 }
 
 func (l *lateness) longest() time.Duration {
@@ -44,6 +44,9 @@ func (w *watch) saw(late time.Duration) {
 	defer w.mu.Unlock()
 	for l := range w.open {
 		l.worst = max(l.worst, late)
+		if late > watchStep {
+			l.total += late
+		}
 	}
 }
 

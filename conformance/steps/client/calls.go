@@ -10,6 +10,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/scripted"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
@@ -86,7 +87,7 @@ func (s *scenario) refuses(who string) error {
 	const expected = "the client to refuse to start, with bad_argument"
 	r, _, err := s.await(c, suite.Answer)
 	if errors.Is(err, errNoReply) {
-		return s.w.Fail(expected, s.session.Hung(c, suite.Answer))
+		return s.hung(expected, c)
 	}
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func (s *scenario) isGiven(who string) error {
 	}
 	r, _, err := s.await(c, suite.Answer)
 	if errors.Is(err, errNoReply) {
-		return s.w.Fail("the client to start", s.session.Hung(c, suite.Answer))
+		return s.hung("the client to start", c)
 	}
 	if err == nil && !r.OK {
 		return s.w.Fail("the client to start, whether or not servers answer", describe(r))
@@ -295,7 +296,7 @@ func (s *scenario) givesUp(name, what string) error {
 func (s *scenario) mustOK(c *testee.Call, expected string) error {
 	r, _, err := s.await(c, suite.Answer)
 	if errors.Is(err, errNoReply) {
-		return s.w.Fail(expected, s.session.Hung(c, suite.Answer))
+		return s.hung(expected, c)
 	}
 	if err == nil && !r.OK {
 		return s.w.Fail(expected, describe(r))
@@ -387,7 +388,11 @@ func (s *scenario) end(name, what, expected string, most time.Duration) (testee.
 	// Wait a little longer, so that the report can show a late reply.
 	r, at, err := s.await(call, max(s.mark+most-s.w.Now(), 0)+time.Second)
 	if errors.Is(err, errNoReply) {
-		return r, at, s.w.Fail(expected, fmt.Sprintf("it has not ended after %s", span(s.w.Now()-s.at(call.SentAt))))
+		err = s.w.Fail(expected, fmt.Sprintf("it has not ended after %s", span(s.w.Now()-s.at(call.SentAt))))
+		// A long stall can make the client give a connection up, after which a call may rightly wait.
+		if s.w.Stalled() < suite.Stalled {
+			err = stalled.Overdue(time.Second, err)
+		}
 	}
 	return r, at, err
 }
@@ -576,7 +581,7 @@ func (s *scenario) isHeld(name string) (bool, error) {
 	}
 	r, at, err := s.await(call, suite.Answer)
 	if errors.Is(err, errNoReply) {
-		return false, s.w.Fail("the client to say whether it holds the lock", s.session.Hung(call, suite.Answer))
+		return false, s.hung("the client to say whether it holds the lock", call)
 	}
 	if err != nil {
 		return false, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
 )
@@ -78,6 +79,11 @@ func (d *driver) send(r testee.Request) (*testee.Call, error) {
 
 // errNoReply is the error of await when nothing came.
 var errNoReply = errors.New("no reply")
+
+// hung is the failure for a request that needs next to no time, and has had no reply within suite.Answer.
+func (d *driver) hung(expected string, c *testee.Call) error {
+	return stalled.Overdue(suite.Answer, d.w.Fail(expected, d.session.Hung(c, suite.Answer)))
+}
 
 // await waits for a reply, up to a limit. What the driver could not do, or does
 // not support, can't be judged.

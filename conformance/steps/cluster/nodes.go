@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )
@@ -422,7 +423,7 @@ func (s *scenario) ends(what string) error {
 		return err
 	}
 	if _, err := n.Wait(suite.Stopped); err != nil {
-		return s.w.Fail(fmt.Sprintf("%s to end within %v of the signal", what, suite.Stopped), err.Error())
+		return stalled.Overdue(suite.Stopped, s.w.Fail(fmt.Sprintf("%s to end within %v of the signal", what, suite.Stopped), err.Error()))
 	}
 	s.forget(n)
 	return nil
