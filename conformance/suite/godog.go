@@ -21,7 +21,8 @@ import (
 // Godog returns a copy of a godog test suite that also has the half's feature files and steps. The test suite keeps its
 // own feature files, steps, hooks and options, but it is always strict, so an undefined step fails. Run the result once.
 //
-// Godog calls the half's Prepare. An error means that no scenario can run, for example because the server is unreachable.
+// Godog calls the half's Prepare. An error means that no scenario can run, for example because the server is unreachable,
+// or because the tags select nothing.
 //
 // The half's scenarios that don't apply to the target are skipped, and so is the rest of a @should scenario that has
 // failed. The run ends with a list of these scenarios and the reasons on stderr. A scenario that can't be judged fails.
@@ -42,6 +43,10 @@ func Godog(half Half, tests godog.TestSuite) (godog.TestSuite, error) {
 		options.Randomize, options.Concurrency = 0, 1
 	}
 	scenarios, err := addFeatures(&options, half)
+	if err != nil {
+		return godog.TestSuite{}, err
+	}
+	err = checkSelection(options, scenarios)
 	if err != nil {
 		return godog.TestSuite{}, err
 	}

@@ -1,10 +1,12 @@
 package suite
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"testing/fstest"
 
 	"github.com/cucumber/godog"
@@ -45,6 +47,30 @@ func addFeatures(options *godog.Options, half Half) (map[string]*Scenario, error
 	}
 	options.FS, options.Paths, options.FeatureContents = files, append(paths, usersPaths...), nil
 	return scenarios, nil
+}
+
+// checkSelection returns an error for tags with which godog would pass without running what the user has asked for.
+func checkSelection(options godog.Options, scenarios map[string]*Scenario) error {
+	if options.Tags == "" {
+		return nil
+	}
+	tags := strings.FieldsFunc(options.Tags, func(r rune) bool { return strings.ContainsRune(",&@ ", r) })
+	for _, s := range scenarios {
+		outline, _, isExample := strings.Cut(s.ID, "/")
+		if isExample && slices.Contains(tags, s.ID) && !strings.Contains(options.Tags, "~@"+s.ID) {
+			return fmt.Errorf("godog can't select the example %s: use the tag @%s, which runs all examples of its outline", s.ID, outline)
+		}
+	}
+	features, err := godog.TestSuite{Options: &options}.RetrieveFeatures()
+	if err != nil {
+		return err
+	}
+	for _, feature := range features {
+		if len(feature.Pickles) > 0 {
+			return nil
+		}
+	}
+	return fmt.Errorf("there is nothing to run: no scenario has the tags %q; `stile-conformance list` shows Stile's, with their tags", options.Tags)
 }
 
 // featureFiles adds files to the user's file system.

@@ -259,3 +259,23 @@ func TestGodogRefusesATargetThatCantBeJudged(t *testing.T) {
 		}
 	}
 }
+
+func TestGodogRefusesTagsThatSelectNothing(t *testing.T) {
+	const feature = "Feature: x\nRule: 1.1 One\n@S-1.1-x @core @must\nScenario Outline: x\nThen nothing\nExamples:\n| name |\n| row |"
+	mine := []godog.Feature{{Name: "mine.feature", Contents: []byte("Feature: y\n@mine\nScenario: y\nThen nothing")}}
+	for tags, want := range map[string]string{
+		"":                   "",
+		"@S-1.1-x":           "",
+		"@mine":              "",
+		"~@S-1.1-x/row":      "",
+		"@S-1.1-y":           `no scenario has the tags "@S-1.1-y"`,
+		"@mine && @core":     "no scenario has the tags",
+		"@S-1.1-x/row":       "use the tag @S-1.1-x,",
+		"@mine,@S-1.1-x/row": "use the tag @S-1.1-x,",
+	} {
+		_, err := Godog(small(feature, godogSteps), godog.TestSuite{Options: &godog.Options{Tags: tags, FeatureContents: mine}})
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: the error is %v, want %q", tags, err, want)
+		}
+	}
+}
