@@ -10,11 +10,11 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// Watch makes the failure of a step final if the transcript proves two holders, unless the target may have them.
-func Watch(sc *godog.ScenarioContext, w *suite.World, isAllowed func() bool) {
+// Watch makes the failure of a step final if proven finds two holders in the transcript.
+func Watch(sc *godog.ScenarioContext, w *suite.World, proven func([]report.Event) bool) {
 	sc.StepContext().After(func(ctx context.Context, _ *godog.Step, _ godog.StepResultStatus, err error) (context.Context, error) {
 		failure, failed := errors.AsType[*report.Failure](err)
-		if failed && !isAllowed() && Proven(w.Transcript()) {
+		if failed && proven(w.Transcript()) {
 			w.Fault(w.Unsafe(failure.Expected, failure.Seen))
 		}
 		return ctx, nil

@@ -1,4 +1,5 @@
 // Package overlap finds two holders of a key in the transcript of a scenario, whichever step has failed.
+// overlap.go reads the transcript of a server or a cluster, and client.go reads that of a client.
 package overlap
 
 import (

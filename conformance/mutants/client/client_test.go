@@ -82,7 +82,7 @@ func TestDifferent(t *testing.T) {
 	for _, m := range Different {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Parallel()
-			open := func() (suite.Half, error) { return steps.Half(Program(m.Name, m.Faults)), nil }
+			open := func() (suite.Half, error) { return neverBlamed(t, steps.Half(Program(m.Name, m.Faults))), nil }
 			mutants.Right(t, open, 48, m.Fails...)
 		})
 	}

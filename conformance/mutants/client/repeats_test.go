@@ -1,11 +1,15 @@
 package client
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cucumber/godog"
+
+	"github.com/stile-lock/stile/conformance/internal/overlap"
 	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/report"
 	steps "github.com/stile-lock/stile/conformance/steps/client"
@@ -21,6 +25,10 @@ func TestOnlyAFailureThatAStallCanExplainIsRepeated(t *testing.T) {
 		{"redirect-renews", "C-13.32-renewal-fails/moved", false},
 		{"releases-the-unanswered", "C-13.32-renewal-fails/unanswered", false},
 		{"close-releases", "C-13.31-renewed", false},
+		{"lease-counted-from-the-read", "C-13.11-slow-grant", false},
+		{"keep-counted-from-the-read", "C-13.11-keep-counts-from-its-sending", false},
+		{"lease-as-asked", "C-13.11-granted-lease", false},
+		{"keep-as-asked", "C-13.11-kept-lease", false},
 		{"one-timer", "C-13.11-each-lock/all-held", true},
 		{"close-stops-timers", "C-13.31-held", true},
 	} {
@@ -48,4 +56,20 @@ func TestOnlyAFailureThatAStallCanExplainIsRepeated(t *testing.T) {
 			})
 		})
 	}
+}
+
+// neverBlamed checks after each step that a failure there would not be final, as it must not be for a correct client.
+func neverBlamed(t *testing.T, half suite.Half) suite.Half {
+	t.Helper()
+	register := half.Register
+	half.Register = func(sc *godog.ScenarioContext, w *suite.World) {
+		register(sc, w)
+		sc.StepContext().After(func(ctx context.Context, step *godog.Step, _ godog.StepResultStatus, _ error) (context.Context, error) {
+			if overlap.ProvenOfClient(w.Transcript()) {
+				t.Errorf("%s: the transcript proves two holders after the step %q", w.Scenario.ID, step.Text)
+			}
+			return ctx, nil
+		})
+	}
+	return half
 }

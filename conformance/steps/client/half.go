@@ -14,6 +14,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/overlap"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
@@ -77,6 +78,7 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 
 func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s := &scenario{driver: driver{w: w, program: t.program}, callers: map[string]*caller{}, seen: map[*entry]bool{}}
+	overlap.Watch(sc, w, overlap.ProvenOfClient)
 	s.registerServers(sc)
 	s.registerCalls(sc)
 	s.registerSeen(sc)

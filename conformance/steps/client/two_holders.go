@@ -1,7 +1,6 @@
 package client
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/cucumber/godog"
@@ -10,8 +9,7 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// registerTwoHolders has the steps that can see a client give a lock two holders. No stall explains such a failure,
-// so its scenario is not run again. A late report of a loss is not among these failures.
+// registerTwoHolders has the steps that can see a client give a lock two holders.
 func (s *scenario) registerTwoHolders(sc *godog.ScenarioContext) {
 	const who = `([A-Z][a-z]+)`
 	step(sc, who+` does not hold the lock`, s.doesNotHold)
@@ -33,21 +31,11 @@ func (s *scenario) latestLeaseEnd(c *caller) (end time.Duration, known bool) {
 }
 
 func (s *scenario) doesNotHold(name string) error {
-	c := s.caller(name)
-	c.left = 0 // Only the reply to this question counts.
-	asked := s.w.Now()
 	held, err := s.isHeld(name)
-	if err != nil || !held {
+	if err != nil {
 		return err
 	}
-	expected := name + " not to hold the lock"
-	end, known := s.latestLeaseEnd(c)
-	// A stall can delay the timer that ends a lock. It can't leave time on a count that ends before the lease (SPEC.md 13.11).
-	outlastsLease := known && asked > end && c.left > 0
-	if outlastsLease {
-		return s.w.Unsafe(expected, fmt.Sprintf("the client counts on %s more, %s after the server's lease has ended", span(c.left), span(asked-end)))
-	}
-	return s.w.Fail(expected, "the client says that it is held")
+	return s.w.Expect(!held, name+" not to hold the lock", "the client says that it is held")
 }
 
 func (s *scenario) doesNotOutlastLease(name string) error {
@@ -75,5 +63,5 @@ func (s *scenario) leavesReleaseToUser(name, watched string) error {
 	if err != nil || !released {
 		return err
 	}
-	return s.w.Unsafe("the client to leave the release to "+name+", whose work may still be running", "it has sent "+release)
+	return s.w.Fail("the client to leave the release to "+name+", whose work may still be running", "it has sent "+release)
 }

@@ -66,8 +66,8 @@ func Half(o Options) suite.Half {
 		Concurrency: 5,
 		// The links between the nodes pass through the suite, so its stall can spoil any scenario.
 		Rounds: 2,
-		// The longest scenario has up to twelve failovers and nine starts.
-		TimeLimit: time.Minute + 12*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
+		// The longest scenario has up to fifteen failovers and nine starts.
+		TimeLimit: time.Minute + 15*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
 	}
 }
 
@@ -225,7 +225,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 		w: w, t: t, names: map[string]int{}, paused: map[int]bool{}, conns: map[place]*conn{},
 		asks: map[ask]moment{}, held: map[ask]held{}, many: map[string][]held{},
 	}
-	overlap.Watch(sc, w, s.mayHaveTwoHolders)
+	overlap.Watch(sc, w, func(events []report.Event) bool { return !s.mayHaveTwoHolders() && overlap.Proven(events) })
 	s.steps(sc)
 	s.historySteps(sc)
 }

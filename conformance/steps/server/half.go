@@ -185,7 +185,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 		}
 		return ctx, nil
 	})
-	overlap.Watch(sc, w, func() bool { return false })
+	overlap.Watch(sc, w, overlap.Proven)
 	s.steps(sc)
 }
 
