@@ -177,16 +177,15 @@ Feature: A client with one connection never gives a lock two holders
         | moved        | answers each K with "M K KEY ADDR2"       | 0.2     |
 
     @C-13.11-capped @keep
-    Scenario: A keep that was lost with its connection caps the count, whether it is sent again or not
-      The keep for 20 s may still reach the server after the keep for 600 s.
-      Given the first server to receive a K resets the connection
-      And the client is given server 1
-      And Ann holds door with a lease of 30 s
-      When Ann keeps the lock with a lease of 20 s
-      And Ann's keep has ended
+    Scenario: Each keep that was lost with its connection caps the count, whether it is sent again or not
+      Any of the lost keeps may still reach the server after the keep for 600 s. The shortest one is
+      neither the first nor the last.
+      Given the client is given server 1
+      And Ann holds door with a lease of 90 s
+      When Ann's keeps for 60, 30 and 45 s are each lost once with their connections
       And Ann keeps the lock with a lease of 600 s
       And Ann's keep has ended
-      Then the client now says that Ann's lock has no more than 20 s left
+      Then the client now says that Ann's lock has no more left than any unanswered keep has asked for
 
     @C-13.11-two-keeps @keep
     Scenario: The answer to a longer keep does not undo a shorter one that was asked for meanwhile

@@ -26,8 +26,8 @@ type Finding struct {
 	Seen string
 	// Proof has the few calls that show it, in the order in which they were sent.
 	Proof []*Call
-	// Unsafe says that the history has two holders or a token that doesn't rise, and that none of its Faults can
-	// explain that.
+	// Unsafe says that the history has two holders, a token that doesn't rise or a lock that has ended early, and that
+	// none of its Faults can explain that.
 	Unsafe bool
 }
 
@@ -46,14 +46,14 @@ type grant struct {
 // Check returns the first Unsafe finding, or else the first finding, or nil. It may be called while calls are open.
 func (h *History) Check() *Finding {
 	keys := h.keys()
-	findings := append(ofEach(keys, h.twoHolders), h.fallingToken())
+	findings := slices.Concat(ofEach(keys, h.twoHolders), []*Finding{h.fallingToken()}, ofEach(keys, h.lostLock))
 	for _, f := range findings {
 		if f != nil && !slices.ContainsFunc(f.Proof, h.doubtful) {
 			f.Unsafe = true
 			return f
 		}
 	}
-	return cmp.Or(slices.Concat(findings, ofEach(keys, h.lostLock), ofEach(keys, h.refusedFreeKey), ofEach(keys, h.forgottenWaiter))...)
+	return cmp.Or(slices.Concat(findings, ofEach(keys, h.refusedFreeKey), ofEach(keys, h.forgottenWaiter))...)
 }
 
 // doubtful reports whether a rare accident can explain the answer of a correct node. No node can prevent a pause that

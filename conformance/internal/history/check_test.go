@@ -107,9 +107,10 @@ func TestHistories(t *testing.T) {
 		"the server's clock is faster":           {[]*Call{granted(20, 20, 1, 100), granted(20, 119.5, 2, 1)}, "", false},
 		"a token is granted twice":               {[]*Call{granted(1, 1, 1, 1), granted(3, 3, 1, 1)}, TokensRise, true},
 		"a nonce leads to its grant":             {[]*Call{granted(0, 0, 1, 5), repeated(Answer{Op: 'A', Token: 1})}, "", false},
-		"a nonce is forgotten":                   {[]*Call{granted(0, 0, 1, 5), repeated(Answer{Op: 'T'})}, StaysHeld, false},
+		"a former holder's keep is confirmed":    {[]*Call{granted(17, 17, 1, 1), granted(19, 19, 2, 60), lateKeep}, OneHolder, true},
+		"a nonce is forgotten":                   {[]*Call{granted(0, 0, 1, 5), repeated(Answer{Op: 'T'})}, StaysHeld, true},
 		"a value stays":                          {[]*Call{granted(0, 0, 1, 5), asked("v")}, "", false},
-		"a value is forgotten":                   {[]*Call{granted(0, 0, 1, 5), asked("")}, StaysHeld, false},
+		"a value is forgotten":                   {[]*Call{granted(0, 0, 1, 5), asked("")}, StaysHeld, true},
 	} {
 		h := History{
 			Calls: c.calls, Faults: []Fault{{Before: seconds(10), After: seconds(10), Resumed: seconds(13)}}, Now: seconds(200),
@@ -146,6 +147,16 @@ func TestACertainFindingComesBeforeADoubtfulOne(t *testing.T) {
 	h := History{Calls: calls, Faults: []Fault{{Before: seconds(10), After: seconds(10), Resumed: seconds(13)}}}
 	f := h.Check()
 	if f == nil || !f.Unsafe {
+		t.Errorf("the finding is %+v", f)
+	}
+}
+
+func TestARepeatedAcquireMayGetAnOldToken(t *testing.T) {
+	lost, other, repeated := granted(1, 2, 0, 60), granted(3, 4, 2, 60), granted(5, 6, 1, 60)
+	lost.Answer, other.Key = Answer{}, "window"
+	lost.Nonce, repeated.Nonce = "n", "n"
+	h := History{Calls: []*Call{lost, other, repeated}, Promises: Promises{Late: time.Minute}}
+	if f := h.Check(); f != nil {
 		t.Errorf("the finding is %+v", f)
 	}
 }

@@ -5,10 +5,13 @@
 // before the second. So a slow machine can make the check miss a mistake, but can't cause a finding about safety.
 //
 // safety.go checks that no lease ends early and that tokens rise. progress.go checks that keys become free.
+// split.go says what a partition may cost.
 package history
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -21,6 +24,7 @@ const Never = time.Duration(math.MaxInt64 / 2)
 type History struct {
 	Calls  []*Call // in the order in which they were sent
 	Faults []Fault
+	Splits []Split
 	Now    time.Duration // when the history was taken
 	Promises
 }
@@ -49,15 +53,15 @@ type Fault struct {
 
 // Request is what a client asks for.
 type Request struct {
-	Op          protocol.Op // A, K, R or W
+	Op          protocol.Op
 	Key         string
 	Wait, Lease time.Duration
-	// Token names the grant of a K or an R. In a W, and in an A that repeats a nonce, it is the token that the client
-	// expects in the answer.
+	// Token names the grant that the request is about. It is not sent in a C, in a W without a Wait, and in an A that
+	// repeats a nonce. A node that has the grant answers the last two with this token.
 	Token uint64
 	Share int // the same for all acquires of a key; 0 for a lock
 	Nonce string
-	Value string // in a W: the value that the client expects
+	Value string // not escaped; in a W, it is the value that the client expects
 }
 
 // Answer is what a node has answered. Its Op is 0 if there is no answer.
@@ -74,6 +78,7 @@ type Answer struct {
 type Call struct {
 	Request
 	Answer     Answer
+	Number     int // its place among the calls
 	Connection int
 	Node       int
 	// Sent is just before the request was written. Ended is just after its answer was read or its connection ended.
@@ -84,15 +89,20 @@ type Call struct {
 
 // Line is the request as it is sent, with its LF.
 func (r Request) Line() []byte {
-	sent := protocol.Request{Op: r.Op, Key: []byte(r.Key), Wait: r.Wait, Lease: r.Lease, Token: r.Token}
-	switch r.Op {
-	case 'A':
-		sent.Nonce, sent.Share, sent.Value = []byte(r.Nonce), uint16(r.Share), []byte(r.Value)
-	case 'W':
+	if r.Op == 'W' && r.Wait == 0 {
 		return []byte("W " + r.Key + "\n")
 	}
-	return protocol.AppendRequest(nil, &sent)
+	return protocol.AppendRequest(nil, &protocol.Request{
+		Op: r.Op, Key: []byte(r.Key), Wait: r.Wait, Lease: r.Lease, Token: r.Token,
+		Nonce: []byte(r.Nonce), Share: uint16(r.Share), Value: protocol.AppendEscaped(nil, []byte(r.Value)),
+	})
 }
+
+// renews reports whether the request gives its grant a new lease.
+func (r Request) renews() bool { return r.Op == 'K' || r.Op == 'F' }
+
+// longestLease is the lease that was asked for. A node's default may have any length.
+func (r Request) longestLease() time.Duration { return cmp.Or(r.Lease, protocol.MaxSeconds) }
 
 // Granted reports whether the answer is a new grant. A repeated answer is none (SPEC.md 9.5).
 func (c *Call) Granted() bool { return c.Answer.Op == 'A' && c.Answer.Token != c.Token }
@@ -126,6 +136,13 @@ func (h *History) losable(c *Call, earliest time.Duration) bool {
 		}
 	}
 	return false
+}
+
+// beforeMerge reports whether some node may lack the change of a call until two tables are merged (SPEC.md 12.6).
+func (h *History) beforeMerge(c *Call) bool {
+	paused := func(f Fault) bool { return f.Resumed != 0 && c.Ended >= f.Before && c.Sent <= f.Resumed+h.Merged }
+	split := func(s Split) bool { return h.oneSided(c, s) }
+	return !h.Quorum && (slices.ContainsFunc(h.Faults, paused) || slices.ContainsFunc(h.Splits, split))
 }
 
 // spansPause reports whether a call was open at a node while that node was paused.

@@ -22,19 +22,19 @@ type claim struct {
 func (h *History) claims(k *key) (list []claim) {
 	for _, c := range k.calls {
 		if c.Op == 'A' && c.Answer.Op == 0 {
-			list = append(list, claim{acquire: c, from: min(c.Ended, c.Left), until: c.Ended + c.Lease, because: c})
+			list = append(list, claim{acquire: c, from: min(c.Ended, c.Left), until: c.Ended + c.longestLease(), because: c})
 		}
 	}
 	for _, g := range k.grants {
-		o := claim{acquire: g.Call, from: min(g.Ended, g.Left), until: g.Ended + g.Lease, because: g.Call}
+		o := claim{acquire: g.Call, from: min(g.Ended, g.Left), until: g.Ended + g.longestLease(), because: g.Call}
 		for _, c := range g.later {
 			if c.Answer.Op == 'R' && h.remembered(c) {
 				o.until, o.because, o.released = c.Ended, c, true
 				break
 			}
 			// A keep that shortens the lease may be lost, so the latest end counts.
-			if c.Op == 'K' && c.Answer.Op != 'E' && c.Ended+c.Lease > o.until {
-				o.until, o.because = c.Ended+c.Lease, c
+			if c.renews() && c.Answer.Op != 'E' && c.Ended+c.longestLease() > o.until {
+				o.until, o.because = c.Ended+c.longestLease(), c
 			}
 		}
 		list = append(list, o)
@@ -43,13 +43,10 @@ func (h *History) claims(k *key) (list []claim) {
 	return list
 }
 
-// remembered reports whether a release must last. A node that was paused still has the grant, and a merge may bring
-// that grant back (SPEC.md 12.6).
+// remembered reports whether a release must last. A node that was paused or cut off still has the grant, and a
+// merge may bring that grant back (SPEC.md 12.6).
 func (h *History) remembered(release *Call) bool {
-	beforeMerge := func(f Fault) bool {
-		return f.Resumed != 0 && release.Ended >= f.Before && release.Sent <= f.Resumed+h.Merged
-	}
-	return h.Quorum || !h.losable(release, release.Sent) && !slices.ContainsFunc(h.Faults, beforeMerge)
+	return !h.losable(release, release.Sent) && !h.beforeMerge(release)
 }
 
 // refusedFreeKey looks for a T to an acquire that does not queue, while nobody can have held the key or waited for it.

@@ -24,26 +24,26 @@ func counted(lease time.Duration) time.Duration { return lease - lease/100 }
 
 // follow applies the keeps and releases of a grant to the end of its lease. If the node has denied the grant before
 // that end, follow also returns a finding.
-func (h *History) follow(o hold) (hold, *Finding) {
+func (h *History) follow(k *key, o hold) (hold, *Finding) {
 	var lost *Finding
 	shortest := Never // of the keeps without an answer, which may take effect at any later time
-	displaced := h.displaced(o.Call)
+	displaced := min(h.displaced(o.Call), h.evicted(k, o.grant))
 	o.until = min(o.until, displaced)
 	for _, c := range o.later {
 		inTime := c.answered() && c.Ended < o.until
-		if inTime && denies(c) && lost == nil {
+		if inTime && denies(c) && lost == nil && !h.mayLack(c, o.grant) {
 			lost = finding(StaysHeld, append(o.proof(), c), "the token %d was denied at %.3f s, but its lease lasted until %.3f s at least",
 				o.Answer.Token, c.Ended.Seconds(), o.until.Seconds())
 		}
 		until := o.until
 		switch {
-		case c.Op == 'R':
+		case c.Op == 'R', c.Op == 'C':
 			until = min(until, c.Sent)
-		case c.Op != 'K':
+		case !c.renews():
 		case !c.answered():
 			shortest = min(shortest, c.Lease)
 			until = min(until, c.Sent+counted(c.Lease))
-		case c.Answer.Op != 'K':
+		case c.Answer.Op != c.Op:
 		case inTime && !h.losable(c, c.Sent):
 			until = min(c.Sent+counted(min(c.Answer.Lease, shortest)), displaced)
 		default:
@@ -70,11 +70,11 @@ func (h *History) displaced(grant *Call) time.Duration {
 
 // denies reports whether the answer says that the grant of the request is not held as it was granted.
 func denies(c *Call) bool {
-	return c.Answer.Token != c.Token || c.Op == 'W' && c.Answer.Value != c.Value
+	return c.Op != 'C' && c.Answer.Token != c.Token || c.Op == 'W' && c.Answer.Value != c.Value
 }
 
-// walk goes through the grants of a key in the order of their tokens. It returns the first grant of a held key, and
-// the first denial of a held lock. It leaves out the grants that a fault may have lost.
+// walk goes through the grants of a key in the order of their tokens. It returns the first grant or renewal that gives
+// a held key another holder, and the first denial of a held lock. It leaves out the grants that a fault may have lost.
 func (h *History) walk(k *key) (twice, lost *Finding) {
 	var holds []hold // those that end last, as many as may hold the key, the earliest end first
 	for _, g := range k.grants {
@@ -87,10 +87,14 @@ func (h *History) walk(k *key) (twice, lost *Finding) {
 			continue
 		}
 		o.until, o.because = min(began, g.Ended)+counted(g.Answer.Lease), g.Call
-		o, denied := h.follow(o)
+		o, denied := h.follow(k, o)
 		lost = cmp.Or(lost, denied)
 		if full && g.Ended < holds[0].until {
 			return overlap(holds, o), lost
+		}
+		twice = h.formerHolderRenews(k, o)
+		if twice != nil {
+			return twice, lost
 		}
 		holds = append(holds, o)
 		slices.SortFunc(holds, func(a, b hold) int { return cmp.Compare(a.until, b.until) })
@@ -99,6 +103,18 @@ func (h *History) walk(k *key) (twice, lost *Finding) {
 		}
 	}
 	return nil, lost
+}
+
+// formerHolderRenews looks for a renewal that a node has confirmed while a greater token held the lock.
+func (h *History) formerHolderRenews(k *key, o hold) *Finding {
+	for _, c := range k.calls {
+		confirmed := c.renews() && c.answered() && c.Answer.Op == c.Op
+		if confirmed && o.Share == 0 && c.Token < o.Answer.Token && c.Sent > o.Ended && c.Ended < o.until && !h.beforeMerge(c) {
+			return finding(OneHolder, append(o.proof(), c), "the token %d was renewed at %.3f s, but the token %d held the key until %.3f s at least",
+				c.Token, c.Ended.Seconds(), o.Answer.Token, o.until.Seconds())
+		}
+	}
+	return nil
 }
 
 // overlap describes a grant that was read before the grants with lower tokens had ended.
@@ -130,6 +146,7 @@ func (h *History) lostLock(k *key) *Finding {
 func (h *History) fallingToken() *Finding {
 	grants := slices.DeleteFunc(slices.Clone(h.Calls), func(c *Call) bool { return !c.Granted() })
 	slices.SortStableFunc(grants, func(a, b *Call) int { return cmp.Compare(a.Ended, b.Ended) })
+	asked := h.firstAsked()
 	byToken := map[uint64]*Call{}
 	greatest := make([]*Call, len(grants)) // of the grants up to this index
 	for i, c := range grants {
@@ -141,11 +158,30 @@ func (h *History) fallingToken() *Finding {
 		if i > 0 && greatest[i-1].Answer.Token > token {
 			greatest[i] = greatest[i-1]
 		}
-		before := sort.Search(i, func(j int) bool { return grants[j].Ended >= c.Sent })
+		sent := min(asked(c), h.splitSince(c))
+		before := sort.Search(i, func(j int) bool { return grants[j].Ended >= sent })
 		if before > 0 && greatest[before-1].Answer.Token > token {
 			earlier := greatest[before-1]
 			return finding(TokensRise, []*Call{earlier, c}, "the token %d was granted after the token %d", token, earlier.Answer.Token)
 		}
 	}
 	return nil
+}
+
+// firstAsked returns a function that tells when an acquire was sent first. A later call with its nonce may be told of a
+// grant whose answer was lost (SPEC.md 9.5).
+func (h *History) firstAsked() func(*Call) time.Duration {
+	type acquire struct{ key, nonce string }
+	first := map[acquire]time.Duration{}
+	for _, c := range slices.Backward(h.Calls) {
+		if c.Nonce != "" {
+			first[acquire{c.Key, c.Nonce}] = c.Sent
+		}
+	}
+	return func(c *Call) time.Duration {
+		if c.Nonce == "" {
+			return c.Sent
+		}
+		return first[acquire{c.Key, c.Nonce}]
+	}
 }

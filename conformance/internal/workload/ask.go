@@ -26,6 +26,10 @@ type slot struct {
 	dialAt time.Duration       // not before
 }
 
+func newSlot(number, node int) slot {
+	return slot{number: number, turn: make(chan struct{}, 1), node: node, conns: map[int]*connection{}}
+}
+
 // send sends requests to the slot's node. It returns no calls if that node can't be asked.
 func (l *Workload) send(s *slot, requests []history.Request) (node int, calls []*call) {
 	s.turn <- struct{}{}
@@ -91,6 +95,18 @@ func (l *Workload) askAll(s *slot, requests []history.Request) []history.Answer 
 	return answers
 }
 
+// askNode sends requests to one node, once. An answer is empty unless that node has served its request.
+func (l *Workload) askNode(node int, requests []history.Request) []history.Answer {
+	answers := make([]history.Answer, len(requests))
+	_, calls := l.send(&l.pinned[node], requests)
+	for i, c := range calls {
+		if l.await(c) && l.served(c) {
+			answers[i] = c.answer
+		}
+	}
+	return answers
+}
+
 func (l *Workload) serve(s *slot, requests []history.Request, answers []history.Answer) {
 	refusedSince := history.Never
 	for l.ctx.Err() == nil {
@@ -141,7 +157,7 @@ func (l *Workload) await(c *call) bool {
 	case <-c.done:
 		return true
 	case <-overdue:
-		l.failCall(fmt.Sprintf("an answer that is at most %v late", l.Late), c.Call)
+		l.fail(l.overdue(l.Late, fmt.Sprintf("an answer that is at most %v late", l.Late), l.showCall(c.Call)))
 	case <-l.ctx.Done():
 	}
 	return false
@@ -152,11 +168,13 @@ func (l *Workload) served(c *call) bool {
 	switch a := c.answer; {
 	case a.Op == 0, a.Op == 'M', a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping:
 		return false
+	case c.timedOutEarly:
+		l.fail(l.w.Fail("no T before the wait of its acquire is over (SPEC.md 7.3)", l.showCall(c.Call)))
 	case a.Op != 'E', a.Code == protocol.CodeNotHeld && c.Op != 'A', a.Code == protocol.CodeSpent && c.Nonce != "":
 	case c.Op == 'A' && isLimit(a.Code):
 		l.limited.Store(true)
 	default:
-		l.failCall("the request to be served, redirected, or refused for a limit", c.Call)
+		l.fail(l.w.Fail("the request to be served, redirected, or refused for a limit", l.showCall(c.Call)))
 	}
 	return true
 }

@@ -37,6 +37,8 @@ type call struct {
 	done     chan struct{} // closed when the call has ended, or its client has left
 	answer   history.Answer
 	redirect string
+	// timedOutEarly says that the answer T came before the end of the wait, over a connection that was not dropped.
+	timedOutEarly bool
 }
 
 // dial connects to a node. The hello is not waited for, because it takes effect before the next line (SPEC.md 3.4).
@@ -77,7 +79,9 @@ func (c *connection) send(number int, requests []history.Request) (calls []*call
 	}
 	now := c.l.w.Now()
 	for _, r := range requests {
-		recorded := &history.Call{Request: r, Connection: number, Node: c.node, Sent: now, Ended: history.Never, Left: history.Never}
+		recorded := &history.Call{
+			Request: r, Number: len(c.l.calls), Connection: number, Node: c.node, Sent: now, Ended: history.Never, Left: history.Never,
+		}
 		sent := &call{Call: recorded, done: make(chan struct{})}
 		c.l.calls = append(c.l.calls, recorded)
 		c.open[place{r.Op, r.Key}] = append(c.open[place{r.Op, r.Key}], sent)
@@ -168,9 +172,11 @@ func (c *connection) record(line string) error {
 		delete(c.open, p)
 	}
 	oldest.Ended = l.w.Now()
-	oldest.Answer = history.Answer{Op: a.Op, Token: a.Token, Lease: a.Lease, Code: a.Code, Value: string(a.Value), Line: line}
+	value := protocol.AppendUnescaped(nil, a.Value)
+	oldest.Answer = history.Answer{Op: a.Op, Token: a.Token, Lease: a.Lease, Code: a.Code, Value: string(value), Line: line}
 	if oldest.Left == history.Never {
 		oldest.answer, oldest.redirect = oldest.Answer, string(a.Addr)
+		oldest.timedOutEarly = a.Op == 'T' && oldest.Ended-oldest.Sent < oldest.Wait-oldest.Wait/100 && !c.dropped.Load()
 		close(oldest.done)
 	}
 	return nil

@@ -29,12 +29,12 @@ type contender struct {
 }
 
 func (l *Workload) startContenders() {
-	started := 0
 	start := func(name string, clients int, c contender) {
 		for i := range contendedKeys * clients {
-			started++
 			c := c
-			c.l, c.slot, c.random, c.key = l, &l.slots[i%clients], l.random(started), l.w.Key(fmt.Sprintf("%s/%d", name, i/clients))
+			c.l, c.slot = l, &l.slots[i%clients]
+			c.key = l.key(fmt.Sprintf("%s/%d", name, i/clients))
+			c.random = l.random(fmt.Sprintf("contender %d", i), c.key)
 			l.contenders.Go(c.run)
 		}
 	}
@@ -44,7 +44,7 @@ func (l *Workload) startContenders() {
 	if l.w.Target.Has["share"] {
 		start("shared", connections-1, contender{share: 2})
 	}
-	random := l.random(0)
+	random := l.random("drops", "")
 	l.contenders.Go(func() {
 		for l.rest(backOff + part(random, time.Second)) {
 			l.dropSlot(&l.slots[connections-1])
@@ -68,11 +68,6 @@ func (l *Workload) rest(d time.Duration) bool {
 	return false
 }
 
-// part returns a random part of a duration, in whole milliseconds and above 0.
-func part(random *rand.Rand, d time.Duration) time.Duration {
-	return time.Duration(1+random.Int64N(d.Milliseconds())) * time.Millisecond
-}
-
 func (c *contender) run() {
 	for c.l.rest(part(c.random, backOff/4)) {
 		a := c.l.ask(c.slot, history.Request{Op: 'A', Key: c.key, Wait: c.wait(), Lease: c.lease(), Share: c.share})
@@ -86,8 +81,10 @@ func (c *contender) run() {
 
 func (c *contender) wait() time.Duration {
 	switch choice := c.random.IntN(4); {
-	case c.quiet || choice < 2:
+	case c.quiet || choice == 0:
 		return 0
+	case choice == 1:
+		return drawDuration(c.random, time.Hour)
 	case choice == 2:
 		return part(c.random, c.l.ContendedLease/2)
 	}
@@ -98,7 +95,11 @@ func (c *contender) lease() time.Duration {
 	if c.quiet {
 		return c.l.ContendedLease - part(c.random, c.l.ContendedLease/2)
 	}
-	return c.l.ContendedLease >> c.random.IntN(4)
+	most := c.l.ContendedLease >> c.random.IntN(4)
+	if c.random.IntN(16) == 0 {
+		return part(c.random, most>>c.random.IntN(7))
+	}
+	return most.Truncate(time.Millisecond) - part(c.random, most/4)
 }
 
 // hold ends a grant in one of the ways that clients do.
@@ -111,7 +112,9 @@ func (c *contender) hold(token uint64, lease time.Duration) {
 		c.l.rest(lease + backOff)
 		return
 	case choice == 1:
-		c.l.rest(lease + backOff/4) // too late, which must not harm the next holder (SPEC.md 7.2)
+		c.l.rest(lease + backOff/4)
+		c.l.sendLate(c.slot, []lock{{history.Request{Key: c.key}, token}})
+		return
 	case choice < 4 && c.l.w.Target.Has["keep"]:
 		c.renew(token, lease)
 	default:
@@ -126,8 +129,9 @@ func (c *contender) renew(token uint64, lease time.Duration) {
 		if !c.l.rest(part(c.random, lease/2)) {
 			return
 		}
-		lease = c.lease()
-		c.l.ask(c.slot, history.Request{Op: 'K', Key: c.key, Token: token, Lease: lease})
+		asked := c.lease()
+		c.l.ask(c.slot, history.Request{Op: 'K', Key: c.key, Token: token, Lease: asked})
+		lease = max(asked, backOff/4)
 	}
 	c.l.rest(part(c.random, lease/2))
 }

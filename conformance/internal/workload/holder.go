@@ -1,10 +1,9 @@
 package workload
 
 import (
-	"crypto/rand"
 	"fmt"
-	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +16,7 @@ const (
 	// takenAtOnce is small, so that a slow node goes on answering its peers while the holder takes its first keys.
 	takenAtOnce = 100
 	// steadyEvery is the pause between two keys of takeSteadily.
-	steadyEvery = 20 * time.Millisecond
+	steadyEvery = 15 * time.Millisecond
 	// eachWay is how many keys a call of Change takes in each way.
 	eachWay = 4
 	// brief is a lease or a wait that is meant to end during a call of Change.
@@ -26,6 +25,8 @@ const (
 	short = time.Second
 	// medium is a lease that lasts until the next call of Change, which renews it.
 	medium = 4 * time.Second
+	// long stands for a lease that is drawn for each key, and is meant to outlast the scenario.
+	long = time.Duration(-1)
 )
 
 // holder is the client that holds keys for long.
@@ -34,6 +35,15 @@ type holder struct {
 	free  []lock // that it has released
 	renew []lock // with the lease medium
 	keys  int    // how many it has named
+
+	contested []lock // that it has asked several nodes for, since the partitions began
+}
+
+// takeOldest removes a few of the oldest locks from those that are held, and returns them.
+func (h *holder) takeOldest() []lock {
+	oldest := slices.Clone(h.held[:min(eachWay, len(h.held))])
+	h.held = h.held[len(oldest):]
+	return oldest
 }
 
 // lock is a grant, with the acquire that it answers.
@@ -46,15 +56,35 @@ type lock struct {
 func (l *Workload) acquires(name string, count int, lease time.Duration) (requests []history.Request) {
 	for range count {
 		l.holder.keys++
-		key := l.w.Key(fmt.Sprintf("%s/%d", name, l.holder.keys))
-		requests = append(requests, history.Request{Op: 'A', Key: key, Wait: protocol.NoQueue, Lease: lease})
+		requests = append(requests, l.acquire(fmt.Sprintf("%s/%d", name, l.holder.keys), lease))
+	}
+	return requests
+}
+
+func (l *Workload) acquire(name string, lease time.Duration) history.Request {
+	key := l.key(name)
+	if lease == long {
+		lease = l.longLease(key)
+	}
+	return history.Request{Op: 'A', Key: key, Wait: protocol.NoQueue, Lease: lease}
+}
+
+// described gives acquires a nonce and a value, where the target has them.
+func (l *Workload) described(requests []history.Request) []history.Request {
+	for i, r := range requests {
+		requests[i].Nonce = l.nonce(r.Key)
+		requests[i].Value = l.value(r.Key)
 	}
 	return requests
 }
 
 // take sends acquires over one of the connections, and returns the grants.
-func (l *Workload) take(connection int, requests []history.Request) (locks []lock) {
-	for i, a := range l.askAll(&l.slots[connection], requests) {
+func (l *Workload) take(connection int, requests []history.Request) []lock {
+	return granted(requests, l.askAll(&l.slots[connection], requests))
+}
+
+func granted(requests []history.Request, answers []history.Answer) (locks []lock) {
+	for i, a := range answers {
 		if a.Op == 'A' {
 			locks = append(locks, lock{requests[i], a.Token})
 		}
@@ -65,18 +95,33 @@ func (l *Workload) take(connection int, requests []history.Request) (locks []loc
 // again returns acquires of the same keys with another wait, and the long lease.
 func (l *Workload) again(locks []lock, wait time.Duration) (requests []history.Request) {
 	for _, k := range locks {
-		requests = append(requests, history.Request{Op: 'A', Key: k.Key, Wait: wait, Lease: l.Lease, Share: k.Share})
+		requests = append(requests, history.Request{Op: 'A', Key: k.Key, Wait: wait, Lease: l.longLease(k.Key), Share: k.Share})
 	}
 	return requests
 }
 
-// tell sends an R for each lock, or a K with the long lease. It returns the locks.
-func (l *Workload) tell(op protocol.Op, locks []lock) []lock {
-	var requests []history.Request
-	for _, k := range locks {
-		requests = append(requests, history.Request{Op: op, Key: k.Key, Token: k.token, Lease: l.Lease})
+// takeOver takes keys from their first holders, with a value. These holders go on as if they still had their locks.
+func (l *Workload) takeOver(first []lock, wait time.Duration) []lock {
+	requests := l.again(first, wait)
+	for i, r := range requests {
+		requests[i].Value = l.value("second " + strings.TrimPrefix(r.Key, l.w.Prefix))
 	}
-	l.askAll(&l.slots[0], requests)
+	second := l.take(1, requests)
+	l.sendLate(&l.slots[0], first)
+	return second
+}
+
+// requestsFor returns an R for each lock, or a K with the long lease.
+func (l *Workload) requestsFor(op protocol.Op, locks []lock) (requests []history.Request) {
+	for _, k := range locks {
+		requests = append(requests, history.Request{Op: op, Key: k.Key, Token: k.token, Lease: l.longLease(k.Key)})
+	}
+	return requests
+}
+
+// tell sends the requests for the locks, and returns the locks.
+func (l *Workload) tell(op protocol.Op, locks []lock) []lock {
+	l.askAll(&l.slots[0], l.requestsFor(op, locks))
 	return locks
 }
 
@@ -84,7 +129,7 @@ func (l *Workload) tell(op protocol.Op, locks []lock) []lock {
 func (l *Workload) takeMany() {
 	h := &l.holder
 	for left := l.Keys; left > 0 && !l.limited.Load() && l.sleep(suite.ProbeEvery); left -= takenAtOnce {
-		h.held = append(h.held, l.take(0, l.acquires("held", min(left, takenAtOnce), l.Lease))...)
+		h.held = append(h.held, l.take(0, l.acquires("held", min(left, takenAtOnce), long))...)
 	}
 	if l.limited.Load() {
 		half := len(h.held) / 2
@@ -94,14 +139,20 @@ func (l *Workload) takeMany() {
 	l.w.Note("", "%d keys are held", len(h.held))
 }
 
-// takeSteadily takes one key after the other, and releases every fourth. So there are lasting changes also in the short
-// times in which the nodes copy, hand off or merge their tables.
+// takeSteadily takes one key after the other. It releases every fourth, and leaves every second to the renewers. So there
+// are lasting changes also in the short times in which the nodes copy, hand off or merge their tables.
 func (l *Workload) takeSteadily() {
 	for i := 0; l.rest(steadyEvery); i++ {
-		key := l.w.Key(fmt.Sprintf("steady/%d", i))
-		locks := l.take(0, []history.Request{{Op: 'A', Key: key, Wait: protocol.NoQueue, Lease: l.Lease}})
+		lease := long
+		if i%2 == 1 && l.due != nil {
+			lease = medium
+		}
+		locks := l.take(0, []history.Request{l.acquire(fmt.Sprintf("steady/%d", i), lease)})
 		if i%4 == 0 {
 			l.tell('R', locks)
+		}
+		if lease == medium && len(locks) > 0 {
+			l.renewLater(locks[0])
 		}
 		l.mu.Lock()
 		l.steady = append(l.steady, locks...)
@@ -126,12 +177,12 @@ func (l *Workload) Change() {
 		requests := l.acquires(name, eachWay, lease)
 		change(list, func() []lock { return way(requests) })
 	}
-	oldest, due := slices.Clone(h.held[:min(eachWay, len(h.held))]), h.renew
-	h.held, h.renew = h.held[len(oldest):], nil
+	oldest, due := h.takeOldest(), h.renew
+	h.renew = nil
 
 	change(&h.free, func() []lock { return l.tell('R', oldest) })
-	newKeys(&h.free, "abandoned", l.Lease, l.abandon)
-	newKeys(&h.held, "direct", l.Lease, l.takeDirectly)
+	newKeys(&h.free, "abandoned", long, l.abandon)
+	newKeys(&h.held, "direct", long, func(r []history.Request) []lock { return l.take(0, l.described(r)) })
 	newKeys(&h.held, "after-release", short, l.takeAfterRelease)
 	newKeys(&h.held, "after-expiry", brief, l.takeAfterExpiry)
 	newKeys(&h.held, "taken-again", short, l.takeAgain)
@@ -141,7 +192,7 @@ func (l *Workload) Change() {
 		change(&h.held, func() []lock { return l.tell('K', due) })
 	}
 	if l.w.Target.Has["share"] {
-		newKeys(&h.held, "permits", l.Lease, l.takePermits)
+		newKeys(&h.held, "permits", long, l.takePermits)
 	}
 	changing.Wait()
 }
@@ -153,42 +204,29 @@ func (l *Workload) abandon(requests []history.Request) []lock {
 	return l.tell('R', append(first, second...))
 }
 
-// takeDirectly takes free keys, with a nonce and a value where the target has them.
-func (l *Workload) takeDirectly(requests []history.Request) []lock {
-	for i, r := range requests {
-		if l.w.Target.Has["resume"] {
-			requests[i].Nonce = rand.Text()
-		}
-		if l.w.Target.Has["value"] {
-			requests[i].Value = path.Base(r.Key)
-		}
-	}
-	return l.take(0, requests)
-}
-
 // takeAfterRelease waits for keys that their holder releases.
 func (l *Workload) takeAfterRelease(requests []history.Request) []lock {
-	first := l.take(0, requests)
+	first := l.take(0, l.described(requests))
 	var releasing sync.WaitGroup
 	defer releasing.Wait()
 	releasing.Go(func() {
 		l.sleep(suite.Settle)
 		l.tell('R', first)
 	})
-	return l.take(1, l.again(first, 2*short))
+	return l.takeOver(first, 2*short)
 }
 
 // takeAfterExpiry waits for keys whose leases expire.
 func (l *Workload) takeAfterExpiry(requests []history.Request) []lock {
-	first := l.take(0, requests)
-	return l.take(1, l.again(first, 2*short))
+	first := l.take(0, l.described(requests))
+	return l.takeOver(first, 2*short)
 }
 
 // takeAgain takes keys that were released a moment ago.
 func (l *Workload) takeAgain(requests []history.Request) []lock {
-	first := l.take(0, requests)
+	first := l.take(0, l.described(requests))
 	l.tell('R', first)
-	return l.take(1, l.again(first, protocol.NoQueue))
+	return l.takeOver(first, protocol.NoQueue)
 }
 
 // takePermits takes both permits of semaphores.

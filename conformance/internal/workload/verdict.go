@@ -1,13 +1,12 @@
 package workload
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 )
 
 // Check checks the history until now, and returns the error for the step.
@@ -23,7 +22,7 @@ func (l *Workload) Check() error {
 		}
 		return l.Excuse(problem)
 	}
-	expected, seen := string(f.Rule), l.withSeed(f.Seen)+l.events(f.Proof, h.Faults)
+	expected, seen := string(f.Rule), l.withSeed(f.Seen)+l.proof(f.Proof)
 	err := l.w.Fail(expected, seen)
 	if f.Unsafe && !l.interrupted(h) {
 		err = l.w.Unsafe(expected, seen)
@@ -31,7 +30,8 @@ func (l *Workload) Check() error {
 	return l.excuseBetween(f.Proof[0].Sent, f.At(), err)
 }
 
-// Excuse returns a step's error, unless a node has stalled. Then the scenario gets no verdict, and runs again.
+// Excuse returns a step's error, unless a stall of a node can explain it. Then the scenario gets no verdict, and runs
+// again.
 func (l *Workload) Excuse(err error) error {
 	if err == nil || l.w.Context().Err() != nil {
 		return err
@@ -47,7 +47,11 @@ func (l *Workload) excuseBetween(from, to time.Duration, err error) error {
 		l.noteSilence(node)
 	}
 	i := slices.IndexFunc(l.stalls, func(s stall) bool { return s.from <= to && s.to+l.Merged >= from })
-	if i < 0 {
+	var total time.Duration
+	for _, s := range l.stalls {
+		total += s.to - s.from
+	}
+	if i < 0 || !stalled.Explains(total, err) {
 		return err
 	}
 	s := l.stalls[i]
@@ -86,7 +90,7 @@ func (l *Workload) lastCheck() error {
 func (l *Workload) history() *history.History {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h := &history.History{Faults: slices.Clone(l.faults), Now: l.w.Now(), Promises: l.Promises}
+	h := &history.History{Faults: slices.Clone(l.faults), Splits: slices.Clone(l.splits), Now: l.w.Now(), Promises: l.Promises}
 	copies := make([]history.Call, len(l.calls))
 	for i, c := range l.calls {
 		copies[i] = *c
@@ -111,22 +115,24 @@ func (l *Workload) withSeed(seen string) string {
 	return fmt.Sprintf("%s (--seed %d)", seen, l.w.Seed)
 }
 
-// failCall fails for what has become of one call.
-func (l *Workload) failCall(expected string, c *history.Call) {
-	l.mu.Lock()
-	seen := l.withSeed(fmt.Sprintf("this at %.3f s", l.w.Now().Seconds())) + l.events([]*history.Call{c}, l.faults)
-	l.mu.Unlock()
-	l.fail(l.w.Fail(expected, seen))
+// showCall says what has become of one call.
+func (l *Workload) showCall(c *history.Call) string {
+	return l.withSeed(fmt.Sprintf("this at %.3f s", l.w.Now().Seconds())) + l.proof([]*history.Call{c})
+}
+
+// overdue is the failure for something that has not happened although it is late by delay.
+func (l *Workload) overdue(delay time.Duration, expected, seen string) error {
+	return stalled.Overdue(delay, l.w.Fail(expected, seen))
 }
 
 // failUnserved fails for a request that was sent again and again.
 func (l *Workload) failUnserved(r history.Request, tried time.Duration) {
-	seen := fmt.Sprintf("%q was not served for %.1f s", strings.TrimSpace(string(r.Line())), tried.Seconds())
+	seen := fmt.Sprintf("%s was not served for %.1f s", shown(r.Key, string(r.Line())), tried.Seconds())
 	if l.limited.Load() {
 		l.fail(l.w.NotJudged("the target is at one of its limits: %s", seen))
 		return
 	}
-	l.fail(l.failure("a node to serve each request in the end", seen))
+	l.fail(l.overdue(tried, "a node to serve each request in the end", l.withSeed(seen)))
 }
 
 // failOpenCall fails for the oldest call that a client still waits for, or else for the newest call.
@@ -136,42 +142,5 @@ func (l *Workload) failOpenCall() {
 	if i < 0 {
 		i = len(calls) - 1
 	}
-	l.failCall("each client to be served", calls[i])
-}
-
-// events shows calls like a transcript, with the crashes and pauses between them.
-func (l *Workload) events(calls []*history.Call, faults []history.Fault) string {
-	type event struct {
-		at   time.Duration
-		text string
-	}
-	var events []event
-	for _, c := range calls {
-		where := fmt.Sprintf("connection %d to %s", c.Connection, l.Nodes[c.Node].Name)
-		events = append(events, event{c.Sent, where + " > " + strings.TrimSpace(string(c.Line()))})
-		switch {
-		case c.Answer.Op != 0:
-			events = append(events, event{c.Ended, where + " < " + c.Answer.Line})
-		case c.Ended != history.Never:
-			events = append(events, event{c.Ended, where + " ends"})
-		}
-	}
-	byTime := func(a, b event) int { return cmp.Compare(a.at, b.at) }
-	first, last := slices.MinFunc(events, byTime).at, slices.MaxFunc(events, byTime).at
-	for _, f := range faults {
-		name := l.Nodes[f.Node].Name
-		if f.Resumed == 0 {
-			events = append(events, event{f.Before, name + " is killed"})
-		} else {
-			events = append(events, event{f.Before, name + " is paused"}, event{f.Resumed, name + " is resumed"})
-		}
-	}
-	slices.SortStableFunc(events, byTime)
-	var b strings.Builder
-	for _, e := range events {
-		if e.at >= first && e.at <= last {
-			fmt.Fprintf(&b, "\n    %7.3f s  %s", e.at.Seconds(), e.text)
-		}
-	}
-	return b.String()
+	l.fail(l.overdue(l.Late, "each client to be served", l.showCall(calls[i])))
 }

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -28,6 +27,8 @@ type Options struct {
 	// Keys is how many keys the holder takes at the start, and Lease is their lease.
 	Keys  int
 	Lease time.Duration
+	// AnyLease allows longer leases too, and the target's default. It is for a target that ends with its scenario.
+	AnyLease bool
 	// ContendedLease is the longest lease of a contender.
 	ContendedLease time.Duration
 
@@ -46,12 +47,16 @@ type Workload struct {
 	background sync.WaitGroup
 	limited    atomic.Bool // the target has refused a request for one of its limits
 	slots      [connections]slot
+	pinned     []slot // one for each node, which never leaves that node
 	holder     holder
+	due        chan lock // for the renewers; nil if there are none
 
 	mu      sync.Mutex // over what follows, the fields of each call, and the open calls of each connection
 	calls   []*history.Call
 	faults  []history.Fault
-	steady  []lock // of takeSteadily
+	splits  []history.Split
+	events  []event // what was done to the nodes
+	steady  []lock  // of takeSteadily
 	conns   []*connection
 	avoided int             // the paused node that the clients have left, or none
 	heard   []time.Duration // when each node last answered a ping
@@ -67,7 +72,10 @@ func Start(w *suite.World, o Options) (*Workload, error) {
 	l := &Workload{Options: o, w: w, finishing: make(chan struct{}), avoided: none}
 	l.ctx, l.cancel = context.WithCancel(w.Context())
 	for i := range l.slots {
-		l.slots[i] = slot{number: i + 1, turn: make(chan struct{}, 1), conns: map[int]*connection{}}
+		l.slots[i] = newSlot(i+1, 0)
+	}
+	for node := range o.Nodes {
+		l.pinned = append(l.pinned, newSlot(connections+1, node))
 	}
 	w.Cleanup(l.close)
 	w.Note("", "a workload with the seed %d begins; the transcript leaves its lines out", w.Seed)
@@ -79,15 +87,13 @@ func Start(w *suite.World, o Options) (*Workload, error) {
 	}
 	l.startContenders()
 	l.takeMany()
+	if len(o.Nodes) > 1 && w.Target.Has["keep"] {
+		l.startRenewers()
+	}
 	if len(o.Nodes) > 1 {
 		l.contenders.Go(l.takeSteadily)
 	}
 	return l, l.Check()
-}
-
-// random returns the random numbers of one client.
-func (l *Workload) random(client int) *rand.Rand {
-	return rand.New(rand.NewPCG(uint64(l.w.Seed), uint64(client)))
 }
 
 // sleep returns false if the workload has ended meanwhile.
@@ -98,50 +104,6 @@ func (l *Workload) sleep(d time.Duration) bool {
 	case <-l.ctx.Done():
 		return false
 	}
-}
-
-// Crash records that kill ends a node at once.
-func (l *Workload) Crash(node int, kill func() error) error { return l.fault(node, 0, kill) }
-
-// Pause records that pause stops the process of a node. The clients go on sending to that node until Leave.
-func (l *Workload) Pause(node int, pause func() error) error {
-	return l.fault(node, history.Never, pause)
-}
-
-func (l *Workload) fault(node int, resumed time.Duration, do func() error) error {
-	before := l.w.Now()
-	l.mu.Lock()
-	l.faults = append(l.faults, history.Fault{Node: node, Before: before, After: history.Never, Resumed: resumed})
-	l.mu.Unlock()
-	err := do()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.faults[len(l.faults)-1].After = l.w.Now()
-	return err
-}
-
-// Leave makes the clients ask other nodes than the paused one. Their connections to it stay open, so the history has
-// what that node answers when it wakes up.
-func (l *Workload) Leave(node int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.avoided = node
-	for _, c := range l.conns {
-		if c.node == node {
-			c.leave(l.w.Now())
-		}
-	}
-}
-
-// Resume records that resume lets the paused node run again.
-func (l *Workload) Resume(resume func() error) error {
-	before := l.w.Now()
-	err := resume()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.faults[len(l.faults)-1].Resumed = before
-	l.avoided = none
-	return err
 }
 
 // Finish has the holder release its keys, waits until each waiter has its answer, and checks the history.

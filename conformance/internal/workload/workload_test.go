@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -77,13 +78,22 @@ func free(t *testing.T, addr string, most int) (granted int) {
 	return granted
 }
 
+func TestARefusedRequestIsInTheProof(t *testing.T) {
+	withServer(t, server.Config{Bug: "late-keep-counts"}, func(t *testing.T, addr string) {
+		s := run(t.Context(), t, steps.Half(steps.Options{Addr: addr}))
+		if s.Outcome != report.Failed || !regexp.MustCompile(`s   connection \d to the server < E K \S+ not-held`).MatchString(s.Failure.Seen) {
+			t.Errorf("%s: %v", s.Outcome, s.Failure)
+		}
+	})
+}
+
 func TestAFailureShowsTheSeedAndFewLines(t *testing.T) {
 	withServer(t, server.Config{Bug: oldTimer}, func(t *testing.T, addr string) {
 		s := run(t.Context(), t, steps.Half(steps.Options{Addr: addr}))
 		if s.Outcome != report.Failed || len(s.Attempts) > 0 {
 			t.Fatalf("two holders must fail the scenario at once, but it is %s after %q", s.Outcome, s.Attempts)
 		}
-		if !strings.Contains(s.Failure.Seen, "--seed 7") || strings.Count(s.Failure.Seen, "\n") > 16 || len(s.Events) > 5 {
+		if !strings.Contains(s.Failure.Seen, "--seed 7") || strings.Count(s.Failure.Seen, " s * ") > 16 || len(s.Events) > 5 {
 			t.Errorf("%v\n%s", s.Failure, report.Transcript(s))
 		}
 	})
@@ -119,7 +129,7 @@ func TestAnInterruptReleasesEverything(t *testing.T) {
 	}
 }
 
-// standby answers each ping after a delay.
+// standby answers each request after a delay.
 func standby(t *testing.T, delay time.Duration) (addr string) {
 	ln, err := tcp.Listen("127.0.0.1:0")
 	if err != nil {
@@ -132,9 +142,12 @@ func standby(t *testing.T, delay time.Duration) (addr string) {
 			if err != nil {
 				return
 			}
-			for in := bufio.NewScanner(nc); in.Scan(); time.Sleep(delay) {
-				_, _ = fmt.Fprintln(nc, in.Text())
-			}
+			go func() {
+				for in := bufio.NewScanner(nc); in.Scan(); time.Sleep(delay) {
+					request := strings.Fields(in.Text())
+					_, _ = fmt.Fprintln(nc, "M", request[0], request[1], "127.0.0.1:1")
+				}
+			}()
 		}
 	}()
 	return ln.Addr().String()

@@ -26,7 +26,7 @@ func (l *lock) lower(lease time.Duration) {
 
 // leftUnanswered notes a keep that a server may still read, at any time.
 func (l *lock) leftUnanswered(lease time.Duration) {
-	if l.ceiling == 0 || lease < l.ceiling {
+	if l.ceiling == 0 || lease < l.ceiling && !l.c.f.FirstLostKeepCaps || l.c.f.LastLostKeepCaps {
 		l.ceiling = lease
 	}
 }

@@ -100,6 +100,8 @@ type Faults struct {
 	NoKeepMargin       bool // likewise for a keep
 	NotLowered         bool // by a shorter keep, before its answer
 	NotCapped          bool // by an unanswered keep
+	FirstLostKeepCaps  bool // a later one doesn't, even if it is shorter
+	LastLostKeepCaps   bool // it replaces the cap of an earlier one, even if it is longer
 	FirstKeepForgotten bool // a keep that was lost before the lock was handed out caps nothing
 	EarlierKeepCounts  bool // its late answer sets the count
 	LateKeepReleases   bool // a lost lock

@@ -213,6 +213,8 @@ var Mutants = []Mutant{
 	{Name: "no-margin", Clause: "13.11", Faults: Faults{NoMargin: true}, Fails: []string{"C-13.11-margin/grant"}},
 	{Name: "no-margin-for-a-keep", Clause: "13.11", Faults: Faults{NoKeepMargin: true}, Fails: []string{"C-13.11-margin/keep"}},
 	{Name: "count-not-lowered", Clause: "13.11", Faults: Faults{NotLowered: true}, Fails: []string{"C-13.11-shorter-keep"}},
+	{Name: "first-lost-keep-caps", Clause: "13.11", Faults: Faults{FirstLostKeepCaps: true}, Fails: []string{"C-13.11-capped"}},
+	{Name: "last-lost-keep-caps", Clause: "13.11", Faults: Faults{LastLostKeepCaps: true}, Fails: []string{"C-13.11-capped"}},
 	{Name: "count-not-capped", Clause: "13.11", Faults: Faults{NotCapped: true}, Fails: []string{"C-13.11-unanswered-keep"}},
 	{Name: "first-keep-forgotten", Clause: "13.11", Faults: Faults{FirstKeepForgotten: true}, Fails: []string{"C-13.11-unanswered-first-keep"}},
 	{Name: "earlier-keep-counts", Clause: "13.11", Faults: Faults{EarlierKeepCounts: true}, Fails: []string{"C-13.11-earlier-keep"}},

@@ -107,7 +107,7 @@ func (f *front) begin() {
 			f.watches = true
 			go f.watch(f.peers[0])
 		}
-	case belowTheOtherSide, lowerTokenStays, higherStepsDown:
+	case belowTheOtherSide, lowerTokenStays, higherStepsDown, mergeUndoesKeeps:
 		if !f.standby() {
 			f.watches = true
 			go f.watch(f.peers[1])
@@ -128,7 +128,7 @@ func (f *front) begin() {
 
 // stopLater returns how long to delay SIGTERM.
 func (f *front) stopLater() time.Duration {
-	if !f.standby() && (f.fault == redirectsFirst || f.fault == noActiveInHandoff) {
+	if !f.standby() && (f.fault == redirectsFirst || f.fault == noActiveInHandoff || f.fault == keepsAfterHandoff) {
 		return silence
 	}
 	return 0
@@ -194,6 +194,8 @@ func (f *front) instead(r []string) string {
 		} else if acquire && time.Since(f.lastSilence) < silence {
 			return "M A " + key + " " + f.peers[1] // and then it takes the role back
 		}
+	case mergeUndoesKeeps, keepsAfterHandoff:
+		return f.lostKeep(r)
 	case noPing:
 		if op == "P" && f.standby() {
 			return "E P " + key + " no-active"

@@ -52,6 +52,8 @@ var Mutants = []mutants.Mutant{
 	{Name: wokenServes, Clause: "12.5", Fails: []string{"N-12.5-woken"}},
 	{Name: noReplication, Clause: "12.6", Fails: []string{"N-12.6-replicated"}},
 	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+	{Name: mergeUndoesKeeps, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+	{Name: keepsAfterHandoff, Clause: "12.1", Fails: []string{"N-12.6-history"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
 	{Name: higherStepsDown, Clause: "12.6", Fails: []string{"N-12.6-lower-steps-down"}},
 	{Name: waitersStranded, Clause: "12.3", Fails: []string{"N-12.6-waiters-told"}},

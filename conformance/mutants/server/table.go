@@ -495,6 +495,7 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 		k.held = &grant{token: token}
 	}
 	if !s.living(k, token) || k.held.record && s.bug != bugKeepsRecords {
+		s.refusedTooLate(bugLateKeepCounts, k, token, lease)
 		req.end(protocol.AppendError(nil, 'K', []byte(k.name), protocol.CodeNotHeld, ""))
 		return
 	}

@@ -112,6 +112,7 @@ func (s *Server) tell(last *watcher) {
 func (s *Server) finish(k *key, req *request, token uint64, lease time.Duration) {
 	held := s.living(k, token) || s.bug == bugFinishesAny && k.held != nil
 	if !held || s.bug == bugFinishesOnce && k.held.record {
+		s.refusedTooLate(bugLateFinishCounts, k, token, lease)
 		req.end(protocol.AppendError(nil, protocol.OpFinish, []byte(k.name), protocol.CodeNotHeld, ""))
 		return
 	}

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cucumber/godog"
@@ -30,6 +32,8 @@ func (s *scenario) registerSafe(sc *godog.ScenarioContext) {
 	step(sc, who+`'s release has ended, or waits on`, s.releaseMayEnd)
 	step(sc, who+`'s keep has ended`, s.keepHasEnded)
 	step(sc, `the client now says that `+who+`'s lock has no more than ([\d.]+) s left`, s.nowCountsNoMore)
+	step(sc, who+`'s keeps for ([\d., and]+) s are each lost once with their connections`, s.losesKeeps)
+	step(sc, `the client now says that `+who+`'s lock has no more left than any unanswered keep has asked for`, s.nowCountsNoMoreThanLost)
 	step(sc, `each K of "(.*)" came within ([\d.]+) s of the request before, and so did this moment`, s.renewedInTime)
 	step(sc, `a server has confirmed "(.*)"`, s.hasConfirmed)
 }
@@ -163,6 +167,33 @@ func (s *scenario) nowCountsNoMore(name, most string) error {
 		return err
 	}
 	return s.countsNoMore(name, most, "")
+}
+
+// losesKeeps calls each keep when the one before has ended.
+func (s *scenario) losesKeeps(name, leases string) error {
+	for _, lease := range strings.Fields(strings.NewReplacer(",", "", "and", "").Replace(leases)) {
+		var lost atomic.Bool
+		isFirstCopy := func(e *entry) bool { return suite.Seconds(e.Field(3)) == seconds(lease) && !lost.Swap(true) }
+		s.server(1).OnLine("K", isFirstCopy, scripted.ResetOn)
+		err := s.keeps(name, lease)
+		if err == nil {
+			err = s.keepHasEnded(name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nowCountsNoMoreThanLost goes by the keeps that a server has read. A client without a connection need not send one.
+func (s *scenario) nowCountsNoMoreThanLost(name string) error {
+	lost := s.net.Lines(func(e *entry) bool { return e.Op() == "K" && !s.net.Answered(e) })
+	if len(lost) == 0 {
+		return s.w.Fail("a K", "none"+s.received())
+	}
+	shortest := slices.MinFunc(lost, func(a, b *entry) int { return cmp.Compare(suite.Seconds(a.Field(3)), suite.Seconds(b.Field(3))) })
+	return s.nowCountsNoMore(name, shortest.Field(3))
 }
 
 // refusedOrLowered is for a keep that began while another was under way. The client may send it at once, later, or never.

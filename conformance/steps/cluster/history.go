@@ -13,6 +13,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/internal/workload"
 	"github.com/stile-lock/stile/conformance/suite"
 )
@@ -36,6 +37,7 @@ func (s *scenario) historySteps(sc *godog.ScenarioContext) {
 	f := &faults{scenario: s}
 	sc.Step(`^a mixed workload that holds (\d+) keys$`, f.start)
 	sc.Step(`^each node in turn (crashes|stops|pauses) and returns$`, f.eachNode)
+	sc.Step(`^each node in turn is cut off from the others, and clients work on both sides$`, f.cutEachNode)
 	sc.Step(`^active nodes crash for as long as the cluster must go on serving$`, f.crashActives)
 	sc.Step(`^the history of the workload follows the protocol$`, func() error { return f.workload.Finish() })
 }
@@ -45,7 +47,7 @@ func (f *faults) start(keys int) (err error) {
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return (&net.Dialer{Timeout: suite.Answer}).DialContext(ctx, "tcp", addr)
 		},
-		Keys: keys, Lease: heldLease, ContendedLease: contendedLease,
+		Keys: keys, Lease: heldLease, AnyLease: true, ContendedLease: contendedLease,
 		Promises: history.Promises{
 			Quorum: f.w.Target.Has["quorum"], Replicated: suite.Replicated, Merged: suite.Settled, Late: f.patience(),
 		},
@@ -70,7 +72,7 @@ func (f *faults) eachNode(how string) error {
 	left := []int{1, 2, 3}
 	for len(left) > 0 {
 		err := f.agree()
-		if err == nil && (how == "pauses" || f.mayBeActive(left[0])) {
+		if err == nil && (how == "pauses" && f.active != f.verified || f.mayBeActive(left[0])) {
 			err = f.replicate()
 		}
 		if err != nil {
@@ -115,24 +117,29 @@ func (f *faults) does(id int, how string) func() error {
 	return func() error { return f.do(f.label(id), how) }
 }
 
+// harmless is does for a change that may lose no lock.
+func (f *faults) harmless(id int, how string) func() error {
+	return func() error { return f.workload.Do(id-1, "is "+how, f.does(id, how)) }
+}
+
 // mayBeActive reports whether a node is active, or may take the role back at any moment (SPEC.md 12.1).
 func (f *faults) mayBeActive(id int) bool { return id <= f.active }
 
 // crash kills a node. The crash of a standby allows no loss, so the history has no such fault.
 func (f *faults) crash(id int) error {
 	if !f.mayBeActive(id) {
-		return f.do(f.label(id), "killed")
+		return f.harmless(id, "killed")()
 	}
 	return f.workload.Crash(id-1, f.does(id, "killed"))
 }
 
 func (f *faults) crashAndStart(id int) error {
-	return inOrder(func() error { return f.crash(id) }, f.agree, f.verify, f.change, f.does(id, "started"))
+	return inOrder(func() error { return f.crash(id) }, f.agree, f.verify, f.change, f.harmless(id, "started"))
 }
 
 func (f *faults) stopAndStart(id int) error {
 	ends := func() error { return f.ends(f.label(id)) }
-	return inOrder(f.does(id, "asked to stop"), ends, f.agree, f.verify, f.change, f.does(id, "started"))
+	return inOrder(f.harmless(id, "asked to stop"), ends, f.agree, f.verify, f.change, f.harmless(id, "started"))
 }
 
 // pauseAndResume pauses a node for so long that the others take it for dead.
@@ -146,7 +153,7 @@ func (f *faults) pauseAndResume(id int) error {
 		func() error { return f.workload.Pause(id-1, f.does(id, "paused")) },
 		f.agree, leave, f.verify, f.change,
 		func() error { return f.w.SleepUntil(resumeAt) },
-		func() error { return f.workload.Resume(f.does(id, "resumed")) },
+		func() error { return f.workload.Resume(id-1, f.does(id, "resumed")) },
 	)
 }
 
@@ -181,11 +188,13 @@ func (f *faults) verify() error {
 }
 
 // agree waits until one node grants, and the other live nodes redirect to it.
-func (f *faults) agree() error {
+func (f *faults) agree() error { return f.agreeAmong(f.alive()) }
+
+func (f *faults) agreeAmong(asked []*rig.Node) error {
 	limit := max(f.patience(), f.t.StartWithin)
 	end := f.w.Now() + limit
 	for {
-		active, seen := f.askNodes()
+		active, seen := f.askNodes(asked)
 		if active != 0 && active != f.active {
 			f.w.Note("", "%s serves", f.label(active))
 		}
@@ -195,7 +204,8 @@ func (f *faults) agree() error {
 		}
 		if f.w.Now() > end {
 			expected := fmt.Sprintf("one node to grant a free key within %v, and the others to redirect to it", limit)
-			return f.workload.Excuse(f.w.Fail(expected, fmt.Sprintf("%s (--seed %d)", seen, f.w.Seed)))
+			failure := f.w.Fail(expected, fmt.Sprintf("%s (--seed %d)", seen, f.w.Seed))
+			return f.workload.Excuse(stalled.Overdue(suite.Settled, failure))
 		}
 		err := f.w.Sleep(suite.PollEvery)
 		if err != nil {
@@ -204,9 +214,8 @@ func (f *faults) agree() error {
 	}
 }
 
-// askNodes returns the node that all live nodes take for the active one, or 0, and their answers.
-func (f *faults) askNodes() (active int, seen string) {
-	alive := f.alive()
+// askNodes returns the one of these nodes that all of them take for the active one, or 0, and their answers.
+func (f *faults) askNodes(alive []*rig.Node) (active int, seen string) {
 	named, answers := make([]string, len(alive)), make([]string, len(alive))
 	var asking sync.WaitGroup
 	for i, n := range alive {
