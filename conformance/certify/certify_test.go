@@ -240,7 +240,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("cluster with a majority", func(t *testing.T) {
 		t.Parallel()
-		certify(t, suite, "stiled-quorum", []string{"quorum"}, "server", "--software", version, "--profile", "quorum", "--launch",
+		certify(t, suite, "stiled-quorum", []string{"quorum", "safe"}, "server", "--software", version, "--profile", "quorum,safe", "--launch",
 			stiled+" --listen {listen} --advertise {advertise} --peers {peers} --state-dir {state_dir} --admin=off --replication quorum")
 	})
 	t.Run("client", func(t *testing.T) {
