@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/stile-lock/stile/client"
 )
@@ -74,9 +75,15 @@ func (a *app) warnIfReadable(flag, name string) {
 		return
 	}
 	info, err := os.Stat(name)
-	if err == nil && runtime.GOOS != "windows" && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 {
+	if err == nil && runtime.GOOS != "windows" && isPublic(name, info.Mode()) {
 		a.warn("warning: every user of this machine can read %s (%s): chmod 600 it", name, flag)
 	}
+}
+
+// isPublic reports whether every user can read a file. The mode doesn't tell in /run/secrets: Docker mounts a container's
+// secrets there, which must be readable by all for the container's user, and a directory on the host protects them.
+func isPublic(name string, mode os.FileMode) bool {
+	return mode.IsRegular() && mode.Perm()&0o004 != 0 && !strings.HasPrefix(name, "/run/secrets/")
 }
 
 // tls returns the settings for TLS, nil for none.
