@@ -33,7 +33,7 @@ func (f *faults) cutEachNode() error {
 
 // cutAndHeal ends when one node serves again, and the standbys have its table.
 func (f *faults) cutAndHeal(lone *rig.Node) error {
-	others := slices.DeleteFunc(f.alive(), func(n *rig.Node) bool { return n == lone })
+	others := slices.DeleteFunc(slices.Clone(f.c.Nodes()), func(n *rig.Node) bool { return n == lone })
 	cut := func() error {
 		f.w.Note("", "%s is cut off", f.label(lone.ID))
 		f.c.Net.Partition([]int{lone.ID}, []int{others[0].ID, others[1].ID})
