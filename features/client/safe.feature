@@ -182,7 +182,7 @@ Feature: A client with one connection never gives a lock two holders
       neither the first nor the last.
       Given the client is given server 1
       And Ann holds door with a lease of 90 s
-      When Ann's keeps for 60, 30 and 45 s are each lost once with their connections
+      When Ann's keeps for 60, 20 and 45 s are each lost once with their connections
       And Ann keeps the lock with a lease of 600 s
       And Ann's keep has ended
       Then the client now says that Ann's lock has no more left than any unanswered keep has asked for
