@@ -45,6 +45,7 @@ type grant struct {
 
 // Check returns the first Unsafe finding, or else the first finding, or nil. It may be called while calls are open.
 func (h *History) Check() *Finding {
+	h = h.withRepeats()
 	keys := h.keys()
 	findings := slices.Concat(ofEach(keys, h.twoHolders), []*Finding{h.fallingToken()}, ofEach(keys, h.lostLock))
 	for _, f := range findings {

@@ -160,3 +160,19 @@ func TestARepeatedAcquireMayGetAnOldToken(t *testing.T) {
 		t.Errorf("the finding is %+v", f)
 	}
 }
+
+func TestAForgottenNonceLeadsToOneNewGrant(t *testing.T) {
+	for otherNonce, want := range map[string]Rule{"n": "", "m": OneHolder} {
+		calls := []*Call{granted(1, 1, 1, 2), granted(20, 20, 2, 60), granted(21, 21, 2, 59)}
+		calls[1].Token, calls[2].Token = 1, 1
+		calls[0].Nonce, calls[1].Nonce, calls[2].Nonce = "n", "n", otherNonce
+		h := History{Calls: calls, Promises: Promises{Late: time.Minute}}
+		var got Finding
+		if f := h.Check(); f != nil {
+			got = *f
+		}
+		if got.Rule != want {
+			t.Errorf("with the nonce %s, the finding is %q: %s", otherNonce, got.Rule, got.Seen)
+		}
+	}
+}

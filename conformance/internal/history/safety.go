@@ -167,21 +167,3 @@ func (h *History) fallingToken() *Finding {
 	}
 	return nil
 }
-
-// firstAsked returns a function that tells when an acquire was sent first. A later call with its nonce may be told of a
-// grant whose answer was lost (SPEC.md 9.5).
-func (h *History) firstAsked() func(*Call) time.Duration {
-	type acquire struct{ key, nonce string }
-	first := map[acquire]time.Duration{}
-	for _, c := range slices.Backward(h.Calls) {
-		if c.Nonce != "" {
-			first[acquire{c.Key, c.Nonce}] = c.Sent
-		}
-	}
-	return func(c *Call) time.Duration {
-		if c.Nonce == "" {
-			return c.Sent
-		}
-		return first[acquire{c.Key, c.Nonce}]
-	}
-}
