@@ -168,6 +168,8 @@ final class HttpLock
     private static ?string $reserve = null;
 
     private ?int $owner = null; // the process that must still release or cancel; a forked child must not
+    /** @var list<resource> a pair of sockets; each forked child holds the first one open */
+    private array $forkWatch = [];
     private string $id;
     private ?string $token = null;
     private float $deadline = 0.0;
@@ -182,7 +184,7 @@ final class HttpLock
     /** This is for an exit in a shutdown function, after which PHP skips the other shutdown functions. */
     public function __destruct()
     {
-        $this->abandon();
+        $this->abandonAtExit();
     }
 
     /**
@@ -196,10 +198,14 @@ final class HttpLock
         $this->abandonAtShutdown();
         try {
             $token = $this->acquire($wait);
+            if (function_exists('pcntl_fork')) {
+                $this->forkWatch = stream_socket_pair(STREAM_PF_UNIX, STREAM_SOCK_STREAM, 0) ?: [];
+            }
             $result = $work($token, $this->renewFor(...));
             $heldToTheEnd = $this->release();
         } finally { // also after an exception that a signal handler throws during the wait
             unset(self::$running[spl_object_id($this)]);
+            $this->forkWatch = [];
             $this->abandon();
         }
         if (!$heldToTheEnd) {
@@ -233,8 +239,22 @@ final class HttpLock
     private static function abandonAll(): void
     {
         foreach (array_reverse(self::$running) as $lock) {
-            $lock->abandon();
+            $lock->abandonAtExit();
         }
+    }
+
+    /** A program that forks and exits leaves its work to the child, so the lock must stay while a child lives. */
+    private function abandonAtExit(): void
+    {
+        if ($this->forkWatch !== [] && $this->owner === self::process()) {
+            [$inherited, $watched] = $this->forkWatch;
+            $this->forkWatch = [];
+            fclose($inherited);
+            if (!feof($watched)) {
+                $this->owner = null;
+            }
+        }
+        $this->abandon();
     }
 
     /** Ends the wait or the lock, unless that is done already. */

@@ -54,6 +54,13 @@ var phpEndings = []ending{
 	{"a child that exits", `forking(fn () => exit);`, releasedByParent},
 	{"a child that throws", `forking(fn () => throw new Exception());`, releasedByParent},
 	{"a child that returns", `forking(fn () => 1);`, releasedByParent},
+	{"exit after a child has ended", `locked(function () { pcntl_fork(); pcntl_wait($status); exit; });`, releasedOnce},
+	{"exit while a child goes on", `locked(function () { if (pcntl_fork() === 0) { sleep(3); } exit; });`, "POST "},
+	{"exit while a grandchild goes on", `
+		locked(function () {
+			if (pcntl_fork() !== 0) { pcntl_wait($status); } elseif (pcntl_fork() === 0) { sleep(3); }
+			exit;
+		});`, "POST "},
 }
 
 const rubyPrelude = `require '../../client/http/with_lock'
