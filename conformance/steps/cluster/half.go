@@ -67,7 +67,7 @@ func Half(o Options) suite.Half {
 		// The links between the nodes pass through the suite, so its stall can spoil any scenario.
 		Rounds: 2,
 		// The longest scenario has up to fifteen failovers and nine starts.
-		TimeLimit: time.Minute + 15*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
+		TimeLimit: 80*time.Second + 15*max(o.FailoverWithin-FailoverWithin, 0) + 9*max(o.StartWithin-StartWithin, 0),
 	}
 }
 
