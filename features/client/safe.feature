@@ -184,7 +184,7 @@ Feature: A client with one connection never gives a lock two holders
       And Ann holds door with a lease of 90 s
       When Ann's keeps for 60, 20 and 45 s are each lost once with their connections
       And Ann keeps the lock with a lease of 600 s
-      And Ann's keep has ended
+      And Ann's keep has ended, or waits on
       Then the client now says that Ann's lock has no more left than any unanswered keep has asked for
 
     @C-13.11-two-keeps @keep

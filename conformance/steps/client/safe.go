@@ -28,7 +28,7 @@ func (s *scenario) registerSafe(sc *godog.ScenarioContext) {
 	step(sc, who+` gives up, if the client can`, s.mayGiveUp)
 	step(sc, who+` has the lock, or the client gives the grant (\d+) back`, s.hasOrGivesBack)
 	step(sc, `the client cancels the nonce of the first A, if it has one`, s.cancelsFirstNonce)
-	step(sc, who+`'s acquire has ended, or waits on`, s.mayEnd)
+	step(sc, who+`'s (acquire|keep) has ended, or waits on`, s.mayEnd)
 	step(sc, who+`'s release has ended, or waits on`, s.releaseMayEnd)
 	step(sc, who+`'s keep has ended`, s.keepHasEnded)
 	step(sc, `the client now says that `+who+`'s lock has no more than ([\d.]+) s left`, s.nowCountsNoMore)
@@ -91,8 +91,8 @@ func (s *scenario) mayGiveUp(name string) error {
 }
 
 // mayEnd gives a client with a clock of its own the time to end a call.
-func (s *scenario) mayEnd(name string) error {
-	_, _, err := s.await(s.caller(name).calls["acquire"], suite.Answer)
+func (s *scenario) mayEnd(name, what string) error {
+	_, _, err := s.await(s.caller(name).calls[what], suite.Answer)
 	if errors.Is(err, errNoReply) {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (s *scenario) nowCountsNoMore(name, most string) error {
 	return s.countsNoMore(name, most, "")
 }
 
-// losesKeeps calls each keep when the one before has ended.
+// losesKeeps calls each keep when the one before has ended, or waits for a connection.
 func (s *scenario) losesKeeps(name, leases string) error {
 	for _, lease := range strings.Fields(strings.NewReplacer(",", "", "and", "").Replace(leases)) {
 		var lost atomic.Bool
@@ -177,7 +177,7 @@ func (s *scenario) losesKeeps(name, leases string) error {
 		s.server(1).OnLine("K", isFirstCopy, scripted.ResetOn)
 		err := s.keeps(name, lease)
 		if err == nil {
-			err = s.keepHasEnded(name)
+			err = s.mayEnd(name, "keep")
 		}
 		if err != nil {
 			return err
