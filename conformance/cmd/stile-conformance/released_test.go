@@ -27,6 +27,7 @@ var digests = map[string]string{
 	"1.8.0":  "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
 	"1.9.0":  "3c4735c7af126f803d4af6288570839751e71f808338a7dde624a96834b10926",
 	"1.10.0": "2f574c0780ed73fe1d82b34f59e2adf73013df8e632060b218b6a0b088f5dff5",
+	"1.11.0": "d13a269d82ca2e814ecdbe94b00e5661a038bca207451798768b6a695727a167",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
