@@ -12,7 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/fencing"
 )
 
-// These tests follow the steps under "Clocks" in docs/troubleshooting.md.
+// These tests follow the steps under "Resetting the epoch" in docs/internals/edge-cases.md.
 
 // repairClock stops all nodes, removes their epochs, and starts them again.
 func (c *quorumCluster) repairClock(discardLogs bool) {
@@ -79,9 +79,9 @@ func TestRepairAfterAClockWasFarAhead(t *testing.T) {
 
 func manualDiscardsLogs(t *testing.T) bool {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/troubleshooting.md")
+	page, err := os.ReadFile("../../docs/internals/edge-cases.md")
 	must(t, err)
-	_, rest, _ := strings.Cut(string(page), "# Clocks")
+	_, rest, _ := strings.Cut(string(page), "# Resetting the epoch")
 	section, _, _ := strings.Cut(rest, "\n#")
 	return strings.Contains(section, "`stiled --discard-log`")
 }
