@@ -58,8 +58,9 @@ class Limit:
             return
         if asyncio._get_running_loop() and not asyncio.current_task():
             return  # asyncio itself swallows an exception in a callback
-        if any(caller.f_code is FINALIZER for caller, _ in traceback.walk_stack(frame)):
-            return  # and so does Python, when it collects an earlier client
+        callers = [caller.f_code for caller, _ in traceback.walk_stack(frame)]
+        if any(code is FINALIZER or code.co_name == "__del__" for code in callers):
+            return  # and so does Python, when it collects an earlier client or lock
         if next(self._points) == self._number:
             self.hit = frame.f_code.co_name
             signal.raise_signal(signal.SIGUSR1)
