@@ -56,7 +56,7 @@ func (c *call) acquire() {
 		p = c.ifAllowed(ctx, p)
 	}
 	switch {
-	case p == nil && c.r.Context().Err() == nil && c.respond(g):
+	case p == nil && c.isAwaited() && c.respond(g):
 		return
 	case p == nil: // the caller has gone, and does not read this
 		q.unsettled = true
@@ -74,6 +74,9 @@ func (c *call) acquire() {
 		c.pool.later(q.cancel)
 	}
 }
+
+// isAwaited reports whether the caller is still there. The kernel knows of a hang-up before net/http does.
+func (c *call) isAwaited() bool { return c.r.Context().Err() == nil && !hasHungUp(connOf(c.r)) }
 
 func (q *acquire) chooseNonce() *problem {
 	if q.idempotencyKey == nil {
