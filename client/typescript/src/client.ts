@@ -177,6 +177,7 @@ export class Client implements AsyncDisposable {
 	readonly #name: string;
 	readonly #maxHoldMs: number | undefined;
 	readonly #emit: Emit | undefined;
+	/** Is aborted by `close`, or by the failure of the client. */
 	readonly #closing = new AbortController();
 	readonly #terms = new Set<Promise<unknown>>();
 
@@ -222,6 +223,8 @@ export class Client implements AsyncDisposable {
 			options.log ?? defaultLog,
 			options.fastRelease ?? false,
 		);
+		const { signal } = this.#driver.failure;
+		onAbort(signal, () => this.#closing.abort(signal.reason));
 	}
 
 	/**
@@ -293,14 +296,19 @@ export class Client implements AsyncDisposable {
 		};
 		const tryOnce = () => this.#call(signal, makeTry, toLock);
 		return taking.catch((error) =>
-			retryAfterReleases({ error, conn: call?.askedOn, cancel: call?.cancel, releases }, signal, tryOnce),
+			ended<Lock>(this.#driver, (resolve, reject) => {
+				retryAfterReleases({ error, conn: call?.askedOn, cancel: call?.cancel, releases }, signal, tryOnce).then(
+					resolve,
+					reject,
+				);
+			}),
 		);
 	}
 
 	/** Runs a call until it ends or the signal is aborted. `take` runs as soon as it has succeeded. */
 	#call<S extends Search, T>(signal: AbortSignal | undefined, make: (notify: Notify) => S, take: (call: S) => T): Promise<T> {
 		signal?.throwIfAborted();
-		return ended((resolve, reject) => {
+		return ended(this.#driver, (resolve, reject) => {
 			const call = make((error) => {
 				unlisten();
 				if (error) {
@@ -380,7 +388,9 @@ export class Client implements AsyncDisposable {
 		const sorted = [...byBytes.keys()].sort();
 		const all = new LockSet();
 		const stop = new AbortController();
-		const listeners = [signal, all.signal].map((source) => onAbort(source, () => stop.abort(source?.reason)));
+		const listeners = [signal, this.#driver.failure.signal, all.signal].map((source) =>
+			onAbort(source, () => stop.abort(source?.reason)),
+		);
 		const tries = sorted.length > 1 ? new Tries(this.#driver.machine, sorted, terms) : undefined;
 		const yieldTurn = () => this.#driver.act((_, now) => tries?.yieldTurn(now));
 		let givenBack: Promise<void> | undefined;
@@ -393,8 +403,8 @@ export class Client implements AsyncDisposable {
 			const decided = tries && this.#start(tries, stop.signal);
 			if (decided) {
 				await decided;
-				givenBack = new Promise((resolve) => {
-					const { grants, error } = this.#driver.act((_, now) => tries.conclude(resolve, now));
+				const conclude = (resolve: () => void, now: number) => {
+					const { grants, error } = tries.conclude(resolve, now);
 					for (const grant of grants) {
 						const key = byBytes.get(grant.key) as string;
 						all.add(new Lock(this.#driver, grant, key, terms.share !== 1, renew, false, terms.maxHoldMs));
@@ -403,7 +413,10 @@ export class Client implements AsyncDisposable {
 					const isDoubtful = releases[grants.length]?.some((release) => !release.preceded(tries.conn));
 					refusal = isDoubtful ? undefined : error;
 					number = grants.length === 0 ? tries.number : undefined;
-				});
+				};
+				givenBack = ended<void>(this.#driver, (resolve) => this.#driver.act((_, now) => conclude(resolve, now))).catch(
+					() => {},
+				);
 				left &&= Math.max(0, ends - monotonic());
 				const triesAgain = left === 0 && !refusal && releases[all.tokens.size] !== undefined;
 				if (triesAgain) {
@@ -451,7 +464,7 @@ export class Client implements AsyncDisposable {
 	#start(tries: Tries, signal: AbortSignal): Promise<void> | undefined {
 		let isSent = false;
 		const decided = new Promise<void>((resolve) => {
-			isSent = this.#driver.act((_, now) => tries.start(resolve, now));
+			isSent = this.#driver.act((_, now) => tries.start(resolve, now)) === true;
 			onAbort(signal, resolve); // the signal ends with the call
 		});
 		return isSent ? decided : undefined;
@@ -484,7 +497,7 @@ export class Client implements AsyncDisposable {
 		}
 		const { signal, shared = false, renew = true } = options;
 		signal?.throwIfAborted();
-		const lock = await ended<Lock>((resolve, reject) => {
+		const lock = await ended<Lock>(this.#driver, (resolve, reject) => {
 			const call = new Resume(this.#driver, bytes, digits, leaseMs, (result) => {
 				unlisten();
 				if (result instanceof Grant) {
@@ -536,7 +549,8 @@ export class Client implements AsyncDisposable {
 	 * Yields the present holder of the key, or null, and then each change. It may miss holders that came and went. It outlasts
 	 * any outage, waits for a cluster that has no values yet, and ends when the client is closed (SPEC.md 13.20).
 	 *
-	 * @throws the reason of `options.signal`; UnsupportedError; ForbiddenError; NoConnectionError if the secret is refused
+	 * @throws the reason of `options.signal`; UnsupportedError; ForbiddenError; NoConnectionError if the secret is refused;
+	 * ClosedError if an internal error has stopped the client
 	 */
 	async *watch(key: string, options: HolderOptions = {}): AsyncGenerator<Holder | null, void> {
 		checkOptions(options, ["signal"]);
@@ -575,6 +589,7 @@ export class Client implements AsyncDisposable {
 				yield holder;
 			}
 		}
+		this.#throwIfFailed();
 		signal?.throwIfAborted();
 	}
 
@@ -591,7 +606,8 @@ export class Client implements AsyncDisposable {
 	 * With a value, it waits for a cluster that has no values yet.
 	 *
 	 * @throws the reason of `options.signal`; UnsupportedError if the servers lack shares, or a single server lacks values;
-	 * ForbiddenError; TypeError or RangeError for invalid arguments, such as `work` that is or returns a generator
+	 * ForbiddenError; TypeError or RangeError for invalid arguments, such as `work` that is or returns a generator; ClosedError if
+	 * an internal error has stopped the client
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		checkWork(work);
@@ -633,6 +649,7 @@ export class Client implements AsyncDisposable {
 			const pause = pauses.after(began === undefined ? undefined : monotonic() - began);
 			await sleep(pause, stop);
 		}
+		this.#throwIfFailed();
 		signal?.throwIfAborted();
 	}
 
@@ -697,7 +714,7 @@ export class Client implements AsyncDisposable {
 					which === key ? { partOf: whole } : { isReported: false, isInternal: true, partOf: QUIET },
 				),
 			remove: (token: bigint) =>
-				ended<void>((resolve, reject) => {
+				ended<void>(this.#driver, (resolve, reject) => {
 					signal?.throwIfAborted(); // the sleep was cut short
 					this.#closing.signal.throwIfAborted();
 					const isFine = (error?: StileError) => !error || error instanceof LeaseLostError || error instanceof UndeliveredError;
@@ -709,6 +726,14 @@ export class Client implements AsyncDisposable {
 			return await new Job(host, key, period, work, options).run();
 		} finally {
 			whole.done = true;
+		}
+	}
+
+	/** `lead` and `watch` end quietly only if the user has closed the client first (SPEC.md 13.34). */
+	#throwIfFailed(): void {
+		const { failure } = this.#driver;
+		if (failure.signal.aborted && this.#closing.signal.reason === failure.signal.reason) {
+			throw failure.error(false);
 		}
 	}
 

@@ -107,7 +107,7 @@ export class TooManyCallsError extends StileError {
 	}
 }
 
-/** The client was closed. */
+/** The client was closed, or an internal error has stopped it. That error is then the `cause`. */
 export class ClosedError extends StileError {
 	declare name: "ClosedError";
 	static {

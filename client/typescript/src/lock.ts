@@ -3,7 +3,7 @@
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
-import { LeaseLostError, StileError } from "./errors.js";
+import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { isError } from "./foreign.js";
 import { checkResult } from "./lazy.js";
@@ -11,6 +11,7 @@ import type { Notify } from "./machine/call.js";
 import { ResumedGrant } from "./machine/claim.js";
 import type { Grant } from "./machine/grant.js";
 import { Keep } from "./machine/keep.js";
+import type { Entry } from "./machine/list.js";
 import { FastRelease } from "./machine/second-try.js";
 import { withLength } from "./machine/shortened.js";
 import { toLease, toValue } from "./options.js";
@@ -40,9 +41,10 @@ class Loss {
 		}
 	}
 
-	tell(grant: Grant): void {
+	/** `thrown` has the cause if the client has failed. */
+	tell(grant: Grant, thrown: { cause: unknown } | undefined): void {
 		const why = grant.why || withLength("its lease is about to end", grant.wholeLeaseMs);
-		this.reason = new LeaseLostError(`${grant.name} was lost: ${why}`);
+		this.reason = Object.assign(new LeaseLostError(`${grant.name} was lost: ${why}`), thrown);
 		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);
 	}
@@ -81,7 +83,7 @@ export class Lock implements AsyncDisposable {
 		// The grant must not refer to this object, or it would never be collected.
 		const loss = new Loss();
 		this.#loss = loss;
-		grant.hold(renew, () => loss.tell(grant), leads, maxHoldMs);
+		grant.hold(renew, () => loss.tell(grant, driver.failure.thrown), leads, maxHoldMs);
 		// A WeakRef is slow, and the lock of a block can't be forgotten: see Driver.working.
 		grant.handle = isForBlock ? undefined : new WeakRef(this);
 	}
@@ -145,7 +147,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#keep(grant: Grant, leaseMs: number): Promise<void> {
-		return ended<void>((resolve, reject) => {
+		return ended<void>(this.#driver, (resolve, reject) => {
 			const keep = new Keep(grant, leaseMs, (error) => (error ? reject(error) : resolve()));
 			this.#driver.act((_, now) => grant.keep(keep, now));
 		});
@@ -188,7 +190,7 @@ export class Lock implements AsyncDisposable {
 			this.#untie();
 		}
 		this.#released = Promise.resolve();
-		await ended<void>((resolve, reject) => {
+		await ended<void>(this.#driver, (resolve, reject) => {
 			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()), toValue(record));
 			this.#driver.act((_, now) => (record ? this.#grant.finish(keep, now) : this.#grant.leave(keep, now)));
 		});
@@ -289,7 +291,7 @@ export class Lock implements AsyncDisposable {
 
 	#release(isFast: boolean): Promise<void> {
 		const { held } = this;
-		const released = ended<void>((resolve, reject) => {
+		const released = ended<void>(this.#driver, (resolve, reject) => {
 			const notify: Notify = (error) => {
 				if (!error) {
 					resolve();
@@ -374,15 +376,27 @@ export async function runAndRelease<L extends Held, T>(
 	return result;
 }
 
-/** Waits for a call, and gives its error the caller's stack trace. */
-export async function ended<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+/** Waits for a call, or for the failure of the client, and gives the error the caller's stack trace. */
+export async function ended<T>(
+	{ failure }: Driver,
+	begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
+): Promise<T> {
+	let entry: Entry<(error: ClosedError) => void> | undefined;
 	try {
-		return await new Promise(begin);
+		return await new Promise((resolve, reject) => {
+			if (failure.signal.aborted) {
+				throw failure.error(false);
+			}
+			entry = failure.callers.add(reject);
+			begin(resolve, reject);
+		});
 	} catch (error) {
 		if (error instanceof StileError) {
 			Error.captureStackTrace(error, ended);
 		}
 		throw error;
+	} finally {
+		failure.callers.delete(entry);
 	}
 }
 

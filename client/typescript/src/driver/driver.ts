@@ -2,6 +2,7 @@
  * The machine's sockets and clock. biome.json keeps this folder from importing the public API.
  *
  * - driver.ts: feeds the machine and applies its effects, with the dials and the sockets (SPEC.md 13.2, 13.31)
+ * - failure.ts: telling the holders and the callers when the client can't go on (13.34)
  * - clock.ts: the real clock and timers, also under a test's fake timers
  * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
  * - secret.ts: the secret, from a string, a file or a function
@@ -24,6 +25,7 @@ import { Machine } from "../machine/machine.js";
 import type { Settings } from "../machine/settings.js";
 import { Timer } from "../machine/timers.js";
 import { clearInterval, clearTimeout, monotonic, nextTick, setImmediate, setInterval, setTimeout } from "./clock.js";
+import { Failure, ignoringErrors } from "./failure.js";
 import { HangingDials } from "./hanging-dials.js";
 import { LifelineSocket } from "./lifeline.js";
 import { ClientLog, type Log } from "./log.js";
@@ -45,6 +47,7 @@ export class Driver {
 	readonly machine: Machine;
 	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
 	readonly working = new List<object>();
+	readonly failure = new Failure();
 	readonly hangingDials = new HangingDials(() => this.allowedForDials());
 	/** The options of TLS as `targetsOf` has last read them, which it does before each dial. */
 	tls: tls.ConnectionOptions | undefined;
@@ -94,13 +97,68 @@ export class Driver {
 		this.settle();
 	}
 
-	/** Feeds an input to the machine. Leases expire first, because the event loop may have been blocked. */
-	act<T>(what: (machine: Machine, now: number) => T): T {
-		const now = monotonic();
-		this.machine.leases.run(now);
-		const result = what(this.machine, now);
-		this.settle();
-		return result;
+	/**
+	 * Feeds an input to the machine. Leases expire first, because the event loop may have been blocked. A client that has failed
+	 * takes no input, and returns undefined.
+	 */
+	act<T>(what: (machine: Machine, now: number) => T): T | undefined {
+		if (this.failure.thrown) {
+			this.stopSoon();
+			return undefined;
+		}
+		try {
+			const now = monotonic();
+			this.machine.leases.run(now);
+			const result = what(this.machine, now);
+			this.applyEffects();
+			return result;
+		} catch (cause) {
+			this.failure.thrown ??= { cause };
+			this.stopSoon();
+			return undefined;
+		}
+	}
+
+	/** Runs a step that feeds no input. Its error stops the client, like one in `act`. */
+	private guard(step: (this: Driver) => void): void {
+		try {
+			if (!this.failure.thrown) {
+				step.call(this);
+			}
+		} catch (cause) {
+			this.failure.thrown ??= { cause };
+			this.stopSoon();
+		}
+	}
+
+	/** If the stack is too full even for this call, the next input repeats it. */
+	private stopSoon(): void {
+		if (!this.failure.signal.aborted) {
+			nextTick(() => this.stopAfterFailure());
+		}
+	}
+
+	/** Nothing is released, because the work may still be running. The leases end the locks (SPEC.md 13.34). */
+	private stopAfterFailure(): void {
+		if (this.failure.signal.aborted) {
+			return;
+		}
+		this.isTelling = true;
+		this.failure.tell(this.machine);
+		this.isTelling = false;
+		this.stopTimers();
+		ignoringErrors(() => this.machine.lifelines?.close());
+		for (const link of [...this.dialling.values(), ...this.links.values()]) {
+			ignoringErrors(() => reset(link));
+		}
+		this.machine.log("warn", this.failure.warning);
+		this.runReports();
+	}
+
+	private stopTimers(): void {
+		this.isStopped = true;
+		clearTimeout(this.timer);
+		clearInterval(this.alive);
 	}
 
 	/** Ends all calls but the releases, and waits a moment for these. The connections end with the last outstanding lock. */
@@ -113,6 +171,10 @@ export class Driver {
 	}
 
 	private async finishClosing(): Promise<void> {
+		if (this.failure.thrown) {
+			this.log.flush();
+			return;
+		}
 		const deliveries = this.machine.deliveries.toArray();
 		if (this.machine.unreleased.size > 0) {
 			// Work that stops at once releases its lock first, because the process may exit next.
@@ -150,9 +212,7 @@ export class Driver {
 			return;
 		}
 		this.afterInput = undefined;
-		this.isStopped = true;
-		clearTimeout(this.timer);
-		clearInterval(this.alive);
+		this.stopTimers();
 		this.machine.lifelines?.close();
 		for (const link of this.dialling.values()) {
 			reset(link);
@@ -184,8 +244,12 @@ export class Driver {
 		this.runReports();
 	}
 
-	/** Applies the machine's effects. It runs several times for each lock, and a closure in it would allocate each time. */
 	settle(): void {
+		this.guard(this.applyEffects);
+	}
+
+	/** It runs several times for each lock, and a closure in it would allocate each time. */
+	private applyEffects(): void {
 		const { machine } = this;
 		this.runCallbacks();
 		if (machine.resets.length + machine.dials.length > 0) {
@@ -218,13 +282,22 @@ export class Driver {
 
 	private runCallbacks(): void {
 		const { machine, isTelling } = this;
+		let batch: (() => void)[] | undefined;
+		let next = 0;
 		this.isTelling = true;
 		try {
 			while (machine.callbacks.length > 0) {
-				for (const tell of machine.callbacks.splice(0)) {
-					tell();
+				batch = machine.callbacks.splice(0);
+				for (next = 0; next < batch.length; next++) {
+					batch[next]?.();
 				}
 			}
+		} catch (error) {
+			// The rest may tell of losses, so `Failure.tell` runs it.
+			for (const callback of batch?.slice(next) ?? []) {
+				machine.callbacks.push(callback);
+			}
+			throw error;
 		} finally {
 			this.isTelling = isTelling;
 		}
@@ -258,6 +331,10 @@ export class Driver {
 
 	/** Passes what waits to be written to the sockets, which try to write it at once. */
 	flush(): void {
+		this.guard(this.write);
+	}
+
+	private write(): void {
 		this.flushes = false;
 		for (let conn = this.machine.writes.shift(); conn; conn = this.machine.writes.shift()) {
 			const socket = this.links.get(conn)?.socket;
@@ -282,14 +359,15 @@ export class Driver {
 				isLate = true;
 				resolve();
 			});
-			timer.set(monotonic() + ms);
+			const stopTimer = () => timer.stop();
+			this.guard(() => timer.set(monotonic() + ms));
 			release.then(
 				() => {
-					timer.stop();
+					this.guard(stopTimer);
 					resolve();
 				},
 				(error) => {
-					timer.stop();
+					this.guard(stopTimer);
 					if (isLate) {
 						this.releaseFailed(error);
 					} else {
@@ -314,10 +392,11 @@ export class Driver {
 	private sleep(): void {
 		const next = this.machine.next();
 		if (next < this.wakesAt && !this.isStopped) {
-			clearTimeout(this.timer);
-			this.wakesAt = next;
 			const wait = Math.min(Math.max(0, next - monotonic()), LONGEST_SLEEP);
+			const earlier = this.timer; // it stays set if the next line throws: see stopSoon
 			this.timer = setTimeout(this.wake.bind(this), wait).unref();
+			this.wakesAt = next;
+			clearTimeout(earlier);
 		}
 	}
 
@@ -345,7 +424,7 @@ export class Driver {
 		}
 		const { pause } = this.hangingDials;
 		if (pause) {
-			void pause.then(() => this.dial({ endpoint, attempt, target }));
+			void pause.then(() => this.guard(() => this.dial({ endpoint, attempt, target })));
 			return;
 		}
 		if (target) {
@@ -384,7 +463,10 @@ export class Driver {
 		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
 		try {
 			const link = await this.open(endpoint, ip, received, fail);
-			conn = this.machine.dialled(endpoint, attempt, peerOf(link.socket), secret, monotonic());
+			const peer = peerOf(link.socket);
+			this.guard(() => {
+				conn = this.machine.dialled(endpoint, attempt, peer, secret, monotonic());
+			});
 			if (conn && !this.isStopped) {
 				this.links.set(conn, link);
 				this.settle();
