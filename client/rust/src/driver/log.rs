@@ -1,12 +1,13 @@
 //! The log and the hook of a client. No thread that guards a lock calls them (SPEC.md 13.34).
 
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{io, mem, thread};
 
 use log::Level;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::queue::{Queue, Spawn, run_foreign};
 use crate::event::{Event, Hook};
@@ -15,8 +16,14 @@ use crate::logging;
 const MAX_LINES: usize = 1000;
 /// How long a caller waits for both queues together.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// An outage can end thousands of locks at once, and each release waits.
-const MAX_WAITING_THREADS: usize = 16;
+
+/// An async caller that waits for the queues.
+struct Waiter {
+    thread: thread::ThreadId,
+    until: Instant,
+    /// Dropping it wakes the caller.
+    _sender: oneshot::Sender<()>,
+}
 
 /// Calls the logger on this thread.
 pub(crate) fn write(level: Level, text: &str) {
@@ -30,14 +37,15 @@ pub(crate) struct Reports {
     events: Arc<Queue>,
     lines: Arc<Queue>,
     dropped_lines: Arc<AtomicU64>,
-    waiting: Arc<Semaphore>,
+    /// An outage can end thousands of locks at once, so their releases share one thread. That thread
+    /// runs while this list is not empty.
+    waiters: Arc<Mutex<VecDeque<Waiter>>>,
 }
 
 impl Reports {
     pub fn new(hook: Option<Hook>) -> Self {
         let (events, lines) = (Queue::new(), Queue::new());
-        let waiting = Arc::new(Semaphore::new(MAX_WAITING_THREADS));
-        Self { hook, events, lines, dropped_lines: Arc::default(), waiting }
+        Self { hook, events, lines, dropped_lines: Arc::default(), waiters: Arc::default() }
     }
 
     /// The hook has a thread of its own, so that a blocked log holds up no event.
@@ -93,7 +101,10 @@ impl Reports {
 
     /// Blocks until the hook and the logger have got what is queued, for a second at most.
     pub fn drain(&self, caller: thread::ThreadId) {
-        let until = Instant::now() + MAX_WAIT;
+        self.drain_until(caller, Instant::now() + MAX_WAIT);
+    }
+
+    fn drain_until(&self, caller: thread::ThreadId, until: Instant) {
         self.events.drain(caller, until);
         self.lines.drain(caller, until);
     }
@@ -103,14 +114,42 @@ impl Reports {
         if self.events.pending() + self.lines.pending() == 0 {
             return;
         }
-        let permit = Arc::clone(&self.waiting).acquire_owned().await;
-        let (reports, caller) = (self.clone(), thread::current().id());
         let (sender, drained) = oneshot::channel();
-        _ = thread::Builder::new().name("stile-wait".into()).spawn(move || {
-            reports.drain(caller);
-            drop(permit);
-            _ = sender.send(());
-        });
+        let until = Instant::now() + MAX_WAIT;
+        self.add_waiter(Waiter { thread: thread::current().id(), until, _sender: sender });
         _ = drained.await;
+    }
+
+    /// The wait needs nothing more of its future, or of another, which the program need not poll.
+    fn add_waiter(&self, waiter: Waiter) {
+        let mut waiters = self.waiters();
+        waiters.push_back(waiter);
+        if waiters.len() > 1 {
+            return;
+        }
+        drop(waiters);
+        let reports = self.clone();
+        let thread = thread::Builder::new().name("stile-wait".into());
+        let started = thread.spawn(move || reports.serve_waiters());
+        if started.is_err() {
+            let _woken = mem::take(&mut *self.waiters());
+        }
+    }
+
+    fn serve_waiters(&self) {
+        let first = |waiters: &VecDeque<Waiter>| waiters.front().map(|w| (w.thread, w.until));
+        let mut next = first(&self.waiters());
+        while let Some((caller, until)) = next {
+            self.drain_until(caller, until);
+            let mut waiters = self.waiters();
+            let served = waiters.pop_front();
+            next = first(&waiters);
+            drop(waiters);
+            run_foreign(|| drop(served));
+        }
+    }
+
+    fn waiters(&self) -> MutexGuard<'_, VecDeque<Waiter>> {
+        self.waiters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use log::Level;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
@@ -166,4 +166,21 @@ fn job_does_not_wait_for_its_own_queue() {
     queue.push(move || own.drain(thread::current().id(), Instant::now() + HOUR));
     queue.close();
     queue.serve();
+}
+
+#[test]
+fn wait_for_the_log_depends_on_no_future_that_is_not_polled() {
+    let reports = Reports::new(None);
+    warnings();
+    threads::block();
+    reports.start(threads::spawn).unwrap();
+    reports.queue_line(Level::Warn, "blocked".into());
+    let mut unpolled: Vec<_> = (0..100).map(|_| Box::pin(reports.drained())).collect();
+    for wait in &mut unpolled {
+        _ = wait.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let log_goes_on = async { threads::unblock() };
+    let wait = async { tokio::join!(biased; timeout(ms(20_000), reports.drained()), log_goes_on) };
+    assert_eq!(runtime.block_on(wait), (Ok(()), ()));
 }
