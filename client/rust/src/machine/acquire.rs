@@ -19,6 +19,7 @@ pub(crate) use self::query::Purpose;
 use self::route::Round;
 pub(super) use self::second_try::ReleaseEnd;
 use self::second_try::SecondTry;
+pub(crate) use self::second_try::UNCONFIRMED_RELEASE;
 use self::several::Set;
 use super::address::Address;
 use super::conn::{ConnId, Position, Request};

@@ -25,6 +25,8 @@ pub(super) struct Delivery {
     pub is_observed: bool,
     /// Not even the log hears of a failure.
     pub is_quiet: bool,
+    /// The program has lost the lock, which a server may hold all the same.
+    is_lost: bool,
     /// For a release after the closing: what the caller hears, whatever the answer (SPEC.md 13.31).
     pub loss: Option<Error>,
     /// When the caller stops waiting, if it has a limit of its own.
@@ -58,11 +60,13 @@ pub(super) struct Delivery {
 impl Machine {
     /// Sends a release or a cancel that no caller waits for.
     pub(super) fn deliver(&mut self, key: &Arc<str>, command: Command, origin: Option<ConnId>) {
-        self.deliver_under(None, key, command, origin);
+        let id = Id(self.next_number());
+        let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
+        self.start(delivery);
     }
 
-    /// Does the same for a lock that may have a claim.
-    pub(super) fn deliver_under(
+    /// Does the same for a lock that the program has lost, and that may have a claim.
+    pub(super) fn release_lost(
         &mut self,
         claim: Option<Claim>,
         key: &Arc<str>,
@@ -71,7 +75,7 @@ impl Machine {
     ) {
         let id = Id(self.next_number());
         let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
-        self.start(delivery.under_claim(claim));
+        self.start(Delivery { is_lost: true, ..delivery }.under_claim(claim));
     }
 
     /// Cancels the nonce of an acquire.
@@ -124,6 +128,7 @@ impl Delivery {
             conn: None,
             is_observed: false,
             is_quiet: false,
+            is_lost: false,
             loss: None,
             overdue_at: NEVER,
             claim: None,
@@ -168,6 +173,16 @@ impl Delivery {
     /// Whether this is the release of a lock that the program held, and no caller waits for it.
     pub fn is_unattended(&self, m: &Machine) -> bool {
         self.expires > Time::ZERO && !self.is_awaited(m)
+    }
+
+    /// Whether the lock of this release could refuse the program's next acquire (SPEC.md 13.24).
+    pub fn may_refuse_acquire(&self, m: &Machine) -> bool {
+        self.is_lost || self.is_unattended(m)
+    }
+
+    /// Returns the token of a release, and `None` for a cancel.
+    pub fn token(&self) -> Option<u64> {
+        if let Command::Release { token } = self.command { Some(token) } else { None }
     }
 
     /// Returns the connection that owes the answer to the latest copy.
@@ -358,7 +373,7 @@ impl Delivery {
         self.is_owed = true;
         (self.deadline, self.resend_at) = (self.expires, m.now + RESEND_OWED_EVERY);
         if self.is_unattended(m) {
-            m.release_ended(&self.key, self.id, ReleaseEnd::Undelivered);
+            m.release_ended(&self.key, self.id, ReleaseEnd::Owed);
         }
     }
 
@@ -379,7 +394,7 @@ impl Delivery {
 
     fn finish(&mut self, result: Result<()>, end: ReleaseEnd, m: &mut Machine) {
         self.done = true;
-        if self.is_unattended(m) {
+        if self.may_refuse_acquire(m) {
             m.release_ended(&self.key, self.id, end);
         }
         if let Some(acquire) = self.acquire {

@@ -173,3 +173,64 @@ async fn release_that_a_block_or_a_closing_client_leaves_unconfirmed_is_logged()
         assert!(warnings.len() == 1 && warnings[0].starts_with("release \"door\""), "{warnings:?}");
     }
 }
+
+/// The outage extends the lease at the servers, so the lock outlasts the client's count.
+#[tokio::test(start_paused = true)]
+async fn own_released_lock_is_not_taken_for_busy_after_a_long_outage() {
+    // The lease, the time from the outage to the release and from there to the call, and the result.
+    let cases = [
+        (HOUR, 0, 0, Ok(true)),
+        (HOUR, 0, 5500, Ok(true)),
+        (ms(3000), 0, 0, Err(ErrorKind::Unanswered)),
+        (ms(6500), 0, 0, Err(ErrorKind::Unanswered)),
+        (ms(6500), 0, 5500, Err(ErrorKind::Unanswered)),
+        (ms(1000), 1500, 0, Err(ErrorKind::Unanswered)),
+    ];
+    for (lease, until_release, until_call, expected) in cases {
+        for form in ["run_if_free", "all", "once"] {
+            let (cluster, _) = Cluster::start().await;
+            let client = cluster.connect(Client::builder(ADDRESSES).retry_for(HOUR)).await;
+            let lock = client.acquire("door").lease(lease).await.unwrap();
+            cluster.state().table.stretch(HOUR);
+            cluster.kill_all();
+            let outage = async {
+                sleep(ms(9000)).await;
+                cluster.state().down.clear();
+            };
+            let call = async {
+                sleep(ms(until_release)).await;
+                drop(lock);
+                sleep(ms(until_call)).await;
+                runs(&client, form).await.map_err(|error| error.kind())
+            };
+            let ((), ran) = tokio::join!(outage, call);
+            assert_eq!(ran, expected, "{form}, {lease:?}, {until_release}, {until_call}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_released_lock_is_not_taken_for_busy_while_its_release_is_refused() {
+    for (declined, expected) in [(4, Ok(true)), (u32::MAX, Err(ErrorKind::Unanswered))] {
+        for form in ["run_if_free", "all", "once"] {
+            let (cluster, client) = start(false).await;
+            let lock = client.acquire("door").lease(HOUR).await.unwrap();
+            cluster.state().declined_releases = declined;
+            drop(lock);
+            assert_eq!(runs(&client, form).await.map_err(|error| error.kind()), expected, "{form}");
+        }
+    }
+}
+
+/// Returns whether a call that skips a busy key has run its work.
+async fn runs(client: &Client, form: &str) -> Result<bool> {
+    let door = client.acquire("door").wait(ms(0));
+    let ran = match form {
+        "run_if_free" => door.run_if_free(nothing).await?,
+        "once" => door.once(ms(60_000), nothing).await?,
+        _ => {
+            client.acquire_all(["door", "gate"]).run_if_free(async |_| Result::<()>::Ok(())).await?
+        }
+    };
+    Ok(ran.is_some())
+}

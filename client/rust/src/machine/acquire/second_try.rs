@@ -11,7 +11,11 @@ use super::{Acquire, Attempt, State};
 use crate::error::{Error, ErrorKind};
 use crate::machine::conn::Position;
 use crate::machine::delivery::Delivery;
+use crate::machine::order::Calls;
 use crate::machine::{Id, Machine, NEVER, Operation};
+
+pub(crate) const UNCONFIRMED_RELEASE: &str =
+    "no server has confirmed this client's own release of the key";
 
 /// How the release of a lock has ended.
 #[derive(Clone, Copy)]
@@ -19,6 +23,9 @@ pub(in crate::machine) enum ReleaseEnd {
     /// Its first copy, which had this position, was answered `R` or `not-held`.
     FirstCopy(Position),
     OtherAnswer,
+    /// Its 5 seconds are over, and the client still owes it.
+    Owed,
+    /// The client has given it up. After an outage, a server may hold the lock all the same.
     Undelivered,
 }
 
@@ -27,6 +34,8 @@ pub(in crate::machine) enum ReleaseEnd {
 pub(super) struct SecondTry {
     /// One of the releases may have taken effect after the acquire.
     is_needed: bool,
+    /// One of the releases was given up, before or after the timeout of the acquire.
+    is_release_undelivered: bool,
     /// Is set while the acquire has timed out, and waits for the releases.
     timeout: Option<Box<Timeout>>,
     /// The caller's wait, once the second try has replaced it.
@@ -37,7 +46,6 @@ struct Timeout {
     error: Error,
     /// The request that has timed out.
     request: Option<Position>,
-    is_release_undelivered: bool,
     /// The cancel of the request is under way. Its grant would refuse the second try.
     is_cancelling: bool,
     has_cancel_failed: bool,
@@ -50,6 +58,16 @@ impl SecondTry {
 }
 
 impl Machine {
+    /// Returns the tokens of the key's unanswered releases that no caller waits for.
+    pub fn released_tokens(&self, key: &str) -> Vec<u64> {
+        let ids = self.order.keys.get(key).into_iter().flat_map(Calls::deliveries);
+        let releases = ids.filter_map(|id| self.deliveries.get(&id));
+        releases
+            .filter(|release| release.may_refuse_acquire(self))
+            .filter_map(Delivery::token)
+            .collect()
+    }
+
     /// Tells an acquire how the cancel of its nonce has ended.
     pub(in crate::machine) fn cancel_ended(&mut self, id: Id, is_confirmed: bool) {
         let Some(acquire) = self.acquires.get_mut(&id) else { return };
@@ -74,11 +92,9 @@ impl Machine {
 
 impl Acquire {
     fn release_ended(&mut self, end: ReleaseEnd) {
-        let mut request = self.pending();
-        if let Some(timeout) = &mut self.second_try.timeout {
-            request = timeout.request;
-            timeout.is_release_undelivered |= matches!(end, ReleaseEnd::Undelivered);
-        }
+        self.second_try.is_release_undelivered |= matches!(end, ReleaseEnd::Undelivered);
+        let timeout = self.second_try.timeout.as_ref();
+        let request = timeout.map_or(self.pending(), |timeout| timeout.request);
         let has_followed = match (end, request) {
             (ReleaseEnd::FirstCopy(copy), Some(own)) => {
                 copy.conn == own.conn && copy.index < own.index
@@ -94,7 +110,9 @@ impl Acquire {
     fn earlier_releases<'a>(&self, m: &'a Machine) -> impl Iterator<Item = &'a Delivery> + use<'a> {
         let (id, calls) = (self.id, m.order.keys.get(&self.key));
         let earlier = calls.into_iter().flat_map(move |calls| calls.releases_before(id));
-        earlier.filter_map(|id| m.deliveries.get(&id)).filter(|release| release.is_unattended(m))
+        earlier
+            .filter_map(|id| m.deliveries.get(&id))
+            .filter(|release| release.may_refuse_acquire(m))
     }
 
     /// Ends a call that has timed out, unless a release of this client may be the reason.
@@ -120,13 +138,7 @@ impl Acquire {
         self.state = State::Waiting;
         self.attempt = Attempt::default();
         self.round.ends = NEVER;
-        let timeout = Timeout {
-            error,
-            request,
-            is_release_undelivered: false,
-            is_cancelling,
-            has_cancel_failed: false,
-        };
+        let timeout = Timeout { error, request, is_cancelling, has_cancel_failed: false };
         self.second_try.timeout = Some(Box::new(timeout));
         self.go_on_after_releases(m);
     }
@@ -138,9 +150,8 @@ impl Acquire {
             return;
         }
         let Some(timeout) = self.second_try.timeout.take() else { return };
-        if timeout.is_release_undelivered || self.earlier_releases(m).next().is_some() {
-            let problem = "no server has confirmed this client's own release of the key";
-            return self.fail(self.unserved(ErrorKind::Unanswered, problem, m), m);
+        if self.second_try.is_release_undelivered || self.earlier_releases(m).next().is_some() {
+            return self.fail(self.unserved(ErrorKind::Unanswered, UNCONFIRMED_RELEASE, m), m);
         }
         if !self.second_try.is_needed {
             return self.fail(timeout.error, m);

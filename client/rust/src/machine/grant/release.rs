@@ -63,7 +63,7 @@ impl Grant {
             m.start(delivery.under_claim(claim));
         } else {
             // The server may hold the lock a little longer, but the caller does not wait for that.
-            m.deliver_under(claim, &self.key, command, origin);
+            m.release_lost(claim, &self.key, command, origin);
             m.finish(call, held);
         }
     }
