@@ -345,7 +345,8 @@ impl Acquire {
     fn warn_if_shortened(&self, granted: Duration, m: &mut Machine) {
         let is_users = !self.options.is_probe && !self.options.is_claim;
         if let Some(asked) = self.options.lease.filter(|_| is_users) {
-            m.warn_if_shortened(self.id, &self.key, asked, granted, self.began);
+            let writer = self.options.renew.then_some(self.id);
+            m.warn_if_shortened(writer, &self.key, asked, granted, self.began);
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use log::Level;
+
 use super::{Id, Machine, Time};
 
 /// A program may compute another lease for each call.
@@ -9,9 +11,12 @@ const MAX_WARNINGS: usize = 10;
 
 impl Machine {
     /// An answer tells only what is left of a lease, so the time since `began` may be missing from it.
+    ///
+    /// `writer` is the call whose caller writes the warning. It is `None` if nothing renews the lock
+    /// meanwhile, because a slow log would then use up the lease (SPEC.md 13.34).
     pub(super) fn warn_if_shortened(
         &mut self,
-        call: Id,
+        writer: Option<Id>,
         key: &str,
         asked: Duration,
         granted: Duration,
@@ -29,6 +34,9 @@ impl Machine {
             "the node has shortened the lease of {key:?} from {asked:?} to {granted:?}: \
              check its unit, the node's max-lease and the account's limits"
         );
-        self.warn_caller(call, message);
+        match writer {
+            Some(call) => self.warn_caller(call, message),
+            None => self.log(Level::Warn, message),
+        }
     }
 }

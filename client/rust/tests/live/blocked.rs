@@ -132,6 +132,21 @@ async fn warn_beside_driver(builder: Builder) -> Result<()> {
     Ok(())
 }
 
+/// A caller that wrote these warnings could use up the leases, because nothing renews them.
+fn warn_of_unrenewed_locks(builder: Builder) -> Result<()> {
+    let locks = builder.connect_blocking()?;
+    let request = |key| locks.acquire(key).auto_renew(false);
+    let _acquired = request("acquired").lease(TOO_LONG).lock()?;
+    request("kept").lock()?.blocking_keep(TOO_LONG + HOUR)?;
+    let (_, token) = request("resumed").lock()?.detach()?;
+    let _resumed = request("resumed").lease(TOO_LONG + HOUR * 2).resume(token)?;
+    locks.close();
+    for key in ["acquired", "kept", "resumed"] {
+        assert_eq!(thread_of_warning(key).as_deref(), Some("stile-log"), "{key}");
+    }
+    Ok(())
+}
+
 fn assert_loss_is_reported(key: &str) {
     let lines = LINES.lock().unwrap();
     for report in [format!("lock {key:?}: lost"), format!("event of {key}")] {
@@ -220,6 +235,7 @@ fn program() -> Result<()> {
         "caller" => warn_as_caller(builder),
         "lost" => lose_lock_during_warning(builder),
         "queued" => Runtime::new().unwrap().block_on(warn_beside_driver(builder)),
+        "unrenewed" => warn_of_unrenewed_locks(builder),
         "release" => Runtime::new().unwrap().block_on(release_lost_locks(builder)),
         "service" => connect_to_another_service(),
         "threads" => count_threads(builder),
@@ -236,7 +252,7 @@ fn logger_and_hook_that_hang_hold_up_neither_a_loss_nor_the_close() {
 
 #[test]
 fn caller_writes_its_warnings_if_another_thread_renews() {
-    run_programs(&["leader", "caller", "lost", "queued"]);
+    run_programs(&["leader", "caller", "lost", "queued", "unrenewed"]);
 }
 
 #[test]

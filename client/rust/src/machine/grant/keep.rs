@@ -134,7 +134,8 @@ impl Grant {
                         && !self.options.is_claim
                     {
                         let asked = self.renewal_lease;
-                        m.warn_if_shortened(call, &self.key, asked, lease, request.sent);
+                        let writer = self.options.renew.then_some(call);
+                        m.warn_if_shortened(writer, &self.key, asked, lease, request.sent);
                     }
                     self.whole_lease = self.whole_lease.max(lease.min(self.shortest_unanswered));
                     self.lease = Lease { token, conn, length: lease, start: request.sent };
