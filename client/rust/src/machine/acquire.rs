@@ -351,7 +351,7 @@ impl Acquire {
     }
 
     fn granted(&mut self, request: &Request, token: u64, length: Duration, m: &mut Machine) {
-        m.tokens.insert(token);
+        m.tokens.insert(token, self.id);
         self.warn_if_shortened(length, m);
         let conn = m.pool.open(request.position.conn);
         let lease = Lease { token, conn: conn.id, length, start: conn.last_answered };

@@ -326,7 +326,7 @@ impl Machine {
         // A known token is harmless only in the answer to a request that nobody relies on.
         let is_plausible = |request: &Request| match (reply, request.owner) {
             (Reply::Granted { token, .. }, Some(Owner::Acquire(call))) => {
-                !self.tokens.contains(token)
+                !self.tokens.contains_key(token)
                     || self.acquires.get(&call).is_none_or(|acquire| !acquire.relies_on(request))
             }
             _ => true,

@@ -107,8 +107,9 @@ impl Machine {
     pub(super) fn discard_late(&mut self, request: &Request, reply: &Reply<'_>) {
         if let Reply::Granted { token, .. } = *reply
             && request.granted != Some(token)
-            && self.tokens.insert(token)
+            && !self.tokens.contains_key(&token)
         {
+            self.tokens.insert(token, Id::default());
             self.discard(&request.key, token, request.position.conn);
         }
     }

@@ -1,4 +1,4 @@
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// Names a call. A grant keeps the id of the call that acquired it.
@@ -6,7 +6,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 pub(crate) struct Id(pub(super) u64);
 
 pub(crate) type IdMap<T> = HashMap<Id, T, BuildHasherDefault<IdHasher>>;
-pub(super) type TokenSet = HashSet<u64, BuildHasherDefault<IdHasher>>;
+pub(super) type TokenMap = HashMap<u64, Id, BuildHasherDefault<IdHasher>>;
 
 /// Ids come from a counter and tokens from the servers, so no user's input chooses them. They need
 /// none of the default hasher's defence against attackers.

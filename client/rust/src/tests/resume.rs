@@ -30,8 +30,8 @@ fn ops_of(cluster: &Cluster, key: &str) -> String {
 async fn second_resume_fails_and_sends_nothing_for_the_lock() {
     let (cluster, first, second) = start().await;
     let lock = first.acquire("door").lease(HOUR).resume(1).await.unwrap();
-    for client in [&first, &second] {
-        let error = takes(1000, client.acquire("door").resume(1)).await.unwrap_err();
+    for (client, millis) in [(&first, 0), (&second, 1000)] {
+        let error = takes(millis, client.acquire("door").resume(1)).await.unwrap_err();
         assert!(error.is_already_resumed() && error.kind() == ErrorKind::LeaseLost, "{error}");
         assert!(error.to_string().starts_with("resume \"door\": already resumed"), "{error}");
     }
@@ -235,4 +235,62 @@ async fn dropped_resumed_lock_does_not_refuse_the_next_try() {
     let (_cluster, first, _) = start().await;
     drop(first.acquire("door").resume(1).await.unwrap());
     assert!(takes(0, first.acquire("door").if_free()).await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn resume_of_a_lock_that_the_client_holds_sends_nothing() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(HOUR).await.unwrap();
+    let error = client.acquire("door").lease(ms(1000)).resume(1).await.unwrap_err();
+    assert_eq!((error.kind(), error.may_have_happened()), (ErrorKind::InvalidInput, false));
+    assert_eq!(error.to_string(), "resume \"door\": this client holds it already: detach it first");
+    sleep(ms(5000)).await;
+    assert_eq!((lock.is_held(), cluster.holder("door"), &*cluster.ops()), (true, Some(1), "A"));
+    lock.detach().unwrap();
+    assert!(client.acquire("door").resume(1).await.unwrap().is_held());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lock_that_the_client_has_lost_can_be_resumed() {
+    let (_cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").max_hold(ms(100)).await.unwrap();
+    lock.lost().await;
+    assert!(client.acquire("door").resume(1).await.unwrap().is_held());
+}
+
+#[tokio::test(start_paused = true)]
+async fn resumed_lock_is_known_after_its_first_grant_is_forgotten() {
+    let (cluster, first, _) = start().await;
+    let _lock = first.acquire("door").lease(HOUR).resume(1).await.unwrap();
+    for _ in 0..1100 {
+        drop(first.acquire("gate").await.unwrap());
+    }
+    cluster.state().table.break_lock(CLAIM);
+    assert!(first.acquire("door").resume(1).await.unwrap_err().is_already_resumed());
+    assert_eq!(ops_of(&cluster, "door"), "K");
+}
+
+/// The grant reaches the client before the claim, between the claim and the keep's answer, or never.
+#[tokio::test(start_paused = true)]
+async fn grant_that_arrives_during_a_resume_never_outlasts_its_lease() {
+    for (delay, ops, is_held) in [(50, "A", true), (150, "AK", false)] {
+        let (cluster, _) = Cluster::start().await;
+        let client = cluster.connect(Client::builder("server:1")).await;
+        let first = client.acquire("door").lease(HOUR).await.unwrap();
+        let waiter = tokio::spawn(client.acquire("door").lease(HOUR).into_future());
+        sleep(ms(10)).await;
+        cluster.state().requests.remove(0);
+        cluster.state().latency = ms(100);
+        let resume = client.acquire("door").lease(ms(1000)).resume(3);
+        let grant = async {
+            sleep(ms(1)).await;
+            cluster.state().latency = ms(delay);
+            cluster.state().table.break_lock("door");
+        };
+        let (resumed, ()) = tokio::join!(resume, grant);
+        let lock = waiter.await.unwrap().unwrap();
+        assert_eq!((lock.token(), lock.is_held(), resumed.is_ok()), (3, is_held, !is_held));
+        assert_eq!(ops_of(&cluster, "door"), ops);
+        drop(first);
+    }
 }

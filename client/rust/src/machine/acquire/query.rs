@@ -89,7 +89,8 @@ impl Acquire {
     pub(super) fn query_answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
         match *reply {
             Reply::Kept { token, lease: length } => {
-                m.tokens.insert(token);
+                m.supersede(&self.key, token);
+                m.tokens.insert(token, self.id);
                 self.warn_if_shortened(length, m);
                 let conn = request.position.conn;
                 return self.hand_out(Lease { token, conn, length, start: request.sent }, m);

@@ -12,7 +12,7 @@ use crate::machine::endpoint::Endpoint;
 use crate::machine::order::Calls;
 use crate::machine::timers::{MAX_BACKOFF, backoff};
 use crate::machine::wire::{Command, Nonce};
-use crate::machine::{DEFAULT_RETRY_FOR, Machine, NEVER, Operation, Time};
+use crate::machine::{DEFAULT_RETRY_FOR, Machine, NEVER, Operation, Purpose, Time};
 
 /// How many further connections to one address are dialled at a time.
 const MAX_DIALS: usize = 16;
@@ -70,6 +70,14 @@ impl Acquire {
         // After a stall, the next round may come before the timer that ends the claim.
         if let Some(Err(reason)) = self.options.purpose.claim().map(|claim| m.check(claim)) {
             return self.fail(reason, m);
+        }
+        // The client may have got the lock while it waited for the claim, or for a connection. After
+        // a keep that may have had an effect, it is too late to refuse.
+        if let Purpose::Resume { token, .. } = self.options.purpose
+            && !self.answer_lost
+            && let Err(refusal) = m.may_resume(&self.key, token)
+        {
+            return self.fail(refusal, m);
         }
         self.is_passing = false;
         let hedged = &mut self.attempt.hedged;

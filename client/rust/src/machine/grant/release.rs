@@ -39,7 +39,8 @@ impl Grant {
         self.report_end(m);
         self.end(m);
         if self.is_left {
-            call.into_iter().for_each(|call| m.finish(call, closed.clone().map_or(Ok(()), Err)));
+            let result = closed.map_or(held, Err);
+            call.into_iter().for_each(|call| m.finish(call, result.clone()));
             // The last keep goes on without the guard.
             return self.watchers.drain(..).for_each(|call| m.finish(call, Err(released())));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Grant, detached};
-use crate::error::Result;
+use crate::error::{Error, ErrorKind, Result};
 use crate::machine::{Id, Machine, Options, Purpose};
 
 impl Machine {
@@ -12,6 +12,32 @@ impl Machine {
         self.check(grant)?;
         self.update(grant, Grant::detach);
         Ok(())
+    }
+
+    /// Refuses to resume a lock that this client holds. The keep could shorten the lease on which
+    /// the first guard counts.
+    pub fn may_resume(&mut self, key: &str, token: u64) -> Result<()> {
+        let Some(id) = self.held_grant(key, token) else { return Ok(()) };
+        if self.grant(id).claim().is_some() {
+            return Err(Error::already_resumed(token));
+        }
+        Err(Error::invalid("this client holds it already: detach it first"))
+    }
+
+    /// Ends a lock whose grant has reached this client only after the keep of its resume was sent.
+    pub(in crate::machine) fn supersede(&mut self, key: &str, token: u64) {
+        let Some(id) = self.held_grant(key, token) else { return };
+        let reason = Error::new(ErrorKind::LeaseLost, "lost: another call has resumed it");
+        self.update(id, |grant: &mut Grant, machine| {
+            grant.lose(reason, machine);
+            // Its release would end the resumed lock.
+            grant.is_left = true;
+        });
+    }
+
+    fn held_grant(&mut self, key: &str, token: u64) -> Option<Id> {
+        let id = self.own_grant(token).filter(|grant| *grant.key == *key)?.id;
+        self.check(id).is_ok().then_some(id)
     }
 
     /// Renews the lock with this token. From now on the machine owns the grant `claim`.
