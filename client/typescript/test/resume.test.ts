@@ -269,3 +269,65 @@ test("the claim gets the lock's new lease, and has no events", async () => {
 	assert.equal(String((await locks.holder("door"))?.token), token, "another caller may have resumed it");
 	assert.deepEqual([...keys], ["door"]);
 });
+
+/** A client that acquires "door" with the token 7 and a lease of 600 s, and a call that resumes that lock with 1 s. */
+function resumeOwn(script: Script) {
+	const world = new World(1);
+	world.server(1).script = script;
+	const holder = world.acquire("door", { lease: 600_000 });
+	world.run(10);
+	const results: unknown[] = [];
+	const host = {
+		machine: world.machine,
+		act: (what: (machine: Machine, now: number) => void) => world.act(() => what(world.machine, world.now)),
+	};
+	const call = new Resume(host, "door", "7", 1000, (result) => results.push(result));
+	world.act(() => call.start(world.now));
+	const grantDoor = () => world.server(1).say("A door 7 600", holder.call.askedOn);
+	return { world, holder, results, grantDoor };
+}
+
+const isRefusal = (error: unknown): boolean => error instanceof TypeError && /holds that lock already/.test(error.message);
+
+test("a resume of the client's own lock sends nothing", () => {
+	const { world, holder, results } = resumeOwn(but("A door ", () => "A door 7 600"));
+	world.run(5000);
+	assert.ok(results.length === 1 && isRefusal(results[0]));
+	assert.deepEqual([world.seen("AKR").length, holder.grant?.held], [1, true]);
+});
+
+test("a resume sends no keep for a lock that the client is granted during the wait for the claim", () => {
+	const { world, holder, results, grantDoor } = resumeOwn(but("A", () => undefined));
+	grantDoor();
+	world.run(10);
+	const claim = world.received.find(({ line }) => line.startsWith(`A ${CLAIM}`));
+	world.server(1).say(`A ${CLAIM} 8 1`, claim?.conn);
+	world.run(5000);
+	assert.ok(results.length === 1 && isRefusal(results[0]));
+	assert.deepEqual([world.seen("KR"), holder.grant?.held], [[`1: R ${CLAIM} 8`], true]);
+});
+
+test("a lock that the client is granted while the keep of a resume is on its way is lost", () => {
+	const { world, holder, results, grantDoor } = resumeOwn((line, server) =>
+		/^[AK] door /.test(line) ? undefined : serve(line, server),
+	);
+	world.run(10);
+	const keep = world.received.find(({ line }) => line.startsWith("K door "));
+	grantDoor();
+	world.run(5);
+	assert.ok(holder.grant?.held);
+	world.server(1).say("K door 7 1", keep?.conn);
+	world.run(5);
+	assert.ok(isRefusal(results[0]) && holder.lostAt < world.now);
+});
+
+test("a refused resume leaves the lease as it is, and a detached lock can be resumed", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const lock = await locks.acquire("door", { leaseMs: 600_000 });
+	await assert.rejects(locks.resume("door", lock.token, { leaseMs: 1000 }), isRefusal);
+	await assert.rejects(locks.resume("other", lock.token), LeaseLostError);
+	assert.ok(lock.held && Number((await locks.holder("door"))?.expiresInMs) > 500_000);
+	lock.detach();
+	assert.ok((await locks.resume("door", lock.token)).held);
+});

@@ -104,6 +104,9 @@ export class Grant implements RenewedGrant {
 		this.onLost = onLost;
 		this.leads = leads;
 		this.watch();
+		if (!this.held) {
+			this.notifyLost(); // it was lost on its way to the caller
+		}
 	}
 
 	/** Lets the lease run out: no keep and no check is sent from now on. */

@@ -250,6 +250,12 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 		return this.grants.has(token) || this.past.has(token) || this.olderPast.has(token);
 	}
 
+	/** Returns the lock with this key and token, if this client holds it. */
+	heldGrant(key: string, token: string): Grant | undefined {
+		const grant = this.grants.get(token);
+		return grant?.key === key ? grant : undefined;
+	}
+
 	/** Removes a grant. Its token is remembered for a while, in case a server sends it twice. */
 	forget(token: string): void {
 		this.grants.delete(token);

@@ -22,6 +22,10 @@ function claimLost(call: string): StileError {
 	return new LeaseLostError(`${call}: its claim ended before a server had renewed the lock`, true);
 }
 
+function heldAlready(call: string): TypeError {
+	return new TypeError(`${call}: this client holds that lock already`);
+}
+
 /** The keep that resumes the lock. After a stall, an answer may come before the callback that reports the end of the claim. */
 class FirstKeep extends Query {
 	constructor(
@@ -59,7 +63,17 @@ export class Resume {
 		return `resume of "${wire.show(this.key)}"`;
 	}
 
+	/** This client's own lock with the token. A keep would change its lease behind its count (SPEC.md 13.15). */
+	private get own(): Grant | undefined {
+		return this.host.machine.heldGrant(this.key, this.token);
+	}
+
 	start(now: number): void {
+		// For a lock that this client has resumed, the claim decides, as it does for any other caller.
+		if (this.own && !(this.own instanceof ResumedGrant)) {
+			this.notify(heldAlready(this.name));
+			return;
+		}
 		this.asksUntil = now + Math.max(CLAIM_FOR, this.host.machine.retryForMs ?? 0);
 		this.askForClaim(now);
 	}
@@ -85,7 +99,10 @@ export class Resume {
 	}
 
 	private claimAnswered({ grant, error }: Acquire, now: number): void {
-		if (grant) {
+		if (grant && this.own) {
+			grant.release(grant.delivery(undefined), now);
+			this.notify(heldAlready(this.name));
+		} else if (grant) {
 			this.renewLock(grant, now);
 		} else if (!(error instanceof NotGrantedError)) {
 			this.notify(error as StileError);
@@ -124,7 +141,9 @@ export class Resume {
 			return new LeaseLostError(`${this.name}: the token ${this.token} doesn't hold it`);
 		}
 		if (this.host.machine.grants.has(this.token)) {
-			return new TypeError(`${this.name}: this client holds that lock already`);
+			// An acquire of this client was granted the lock while the keep was on its way.
+			this.own?.loseUntilRelease("a call of resume has changed its lease");
+			return heldAlready(this.name);
 		}
 		if (!claim.check(now)) {
 			return claimLost(this.name);
