@@ -226,3 +226,40 @@ test("an abandoned grant does not refuse the second try of a call for several ke
 		await locks.acquireAll(keys, { waitMs: 0 });
 	});
 });
+
+test("a release that was given up after the call began makes a refusal unserved", async () => {
+	const world = new World(1);
+	const holder = world.acquire("a", { lease: 3000 });
+	world.run(5);
+	const server = world.server(1);
+	server.script = (line) => (/^[AR]/.test(line) ? `E ${line.slice(0, 3)} no-active` : serve(line, server));
+	const grant = holder.grant as Grant;
+	world.act(() => grant.release(new FastRelease(world.machine.fastReleases, grant, undefined), world.now));
+	const releases = world.machine.fastReleases.of("a") ?? [];
+	const caller = world.acquire("a", { wait: -1, awaitsNode: true });
+	world.run(6000);
+	server.script = but("A", () => "T a");
+	world.run(1000);
+	assert.ok(isServed(caller.error) && world.machine.owed.size === 0);
+	const failure = { error: caller.error, conn: caller.call.askedOn, releases };
+	await assert.rejects(
+		retryAfterReleases(failure, undefined, () => Promise.reject(caller.error)),
+		{ unserved: true },
+	);
+});
+
+test("after an outage, a release that is owed goes out before the acquire that waited", () => {
+	const world = new World(1, { retryForMs: 60_000 });
+	const holder = world.acquire("a");
+	world.run(5);
+	world.server(1).down();
+	world.release(holder);
+	world.acquire("a", { wait: -1, awaitsNode: true });
+	world.run(6000);
+	world.received.length = 0;
+	world.server(1).dials = "accepts";
+	world.run(4000);
+	const [release, acquire] = world.received.filter(({ line }) => /^[AR]/.test(line));
+	assert.deepEqual([release?.line[0], acquire?.line[0]], ["R", "A"]);
+	assert.equal(release?.conn, acquire?.conn);
+});

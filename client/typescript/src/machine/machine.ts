@@ -184,6 +184,9 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 		for (const delivery of this.deliveries.toArray()) {
 			delivery.connected(now);
 		}
+		for (const delivery of wasUnreachable && !endpoint.isFurther ? [...this.owed] : []) {
+			delivery.remind(now);
+		}
 		this.wake(now);
 		if (endpoint.isFurther) {
 			return;
@@ -191,9 +194,6 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 		this.lifelines?.use(endpoint.address, endpoint.listed, now);
 		if (wasUnreachable) {
 			this.lifelines?.check(endpoint.address, now);
-		}
-		for (const delivery of wasUnreachable ? [...this.owed] : []) {
-			delivery.remind(now);
 		}
 		for (const grant of endpoint.conn?.keeps ? [...this.grants.values()] : []) {
 			if (grant.conn.dead && grant.conn.endpoint.address.id === endpoint.address.id) {
