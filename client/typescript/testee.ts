@@ -142,6 +142,9 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 		}
 		case "resume":
 			return granted(asked.id, await client.resume(asked.key, asked.token, { leaseMs, renew: false, signal }));
+		case "release_token":
+			await client.release(asked.key, asked.token);
+			return { ok: true };
 		case "leave":
 			return (await blocks.get(asked.lock)?.(asked)) ?? { failed: `no block of request ${asked.lock}` };
 		case "holder":

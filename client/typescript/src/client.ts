@@ -58,6 +58,7 @@ import {
 	toName,
 	toTerms,
 	toTls,
+	toToken,
 	toWait,
 } from "./options.js";
 import type { CalendarPeriod, ClockPeriod } from "./period.js";
@@ -483,7 +484,7 @@ export class Client implements AsyncDisposable {
 	 * Only one caller at a time can resume a lock. That caller also holds a claim, which is a lock on `KEY#resumed-TOKEN`.
 	 *
 	 * @throws AlreadyResumedError, after a second, if another caller has resumed the lock; LeaseLostError if the lock is not held
-	 * any more; the errors of `acquire`
+	 * any more; TypeError if this client holds the lock; the errors of `acquire`
 	 */
 	resume(key: string, token: bigint | string, options?: ResumeOptions): Promise<Lock>;
 	/** Resumes the lock with a `maxHoldMs`, which counts from this call. */
@@ -491,10 +492,7 @@ export class Client implements AsyncDisposable {
 	async resume(key: string, token: bigint | string, options: LimitedResumeOptions = {}): Promise<Lock> {
 		checkOptions(options, ["leaseMs", "renew", "signal", "shared", "maxHoldMs"]);
 		const maxHoldMs = toMaxHold(options.maxHoldMs) ?? this.#maxHoldMs;
-		const [bytes, digits, leaseMs] = [toKey(key), String(token), toLease(options.leaseMs)];
-		if (!["bigint", "string"].includes(typeof token) || !wire.isToken(digits)) {
-			throw new TypeError(`token is ${inspect(token)}: pass the bigint, or the string that detach returns`);
-		}
+		const [bytes, leaseMs, digits] = [toKey(key), toLease(options.leaseMs), toToken(token)];
 		const { signal, shared = false, renew = true } = options;
 		signal?.throwIfAborted();
 		const lock = await ended<Lock>(this.#driver, (resolve, reject) => {
@@ -515,6 +513,34 @@ export class Client implements AsyncDisposable {
 			lock.observe(this.#emit);
 		}
 		return lock;
+	}
+
+	/**
+	 * Releases a lock of which you have only the key and the token. The release is retried for 5 seconds (SPEC.md 13.12).
+	 *
+	 * If this client holds the lock, the lock's signal is aborted first, as at any other loss. A holder in another process goes on
+	 * until it hears of the loss, at its next renewal.
+	 *
+	 * @throws LeaseLostError if the token doesn't hold the key; UndeliveredError; RefusedError; TypeError for invalid arguments;
+	 * ClosedError after `close()`, although the release is still sent
+	 */
+	async release(key: string, token: bigint | string): Promise<void> {
+		const [bytes, digits] = [toKey(key), toToken(token)];
+		const isLate = this.#driver.machine.closed;
+		const driver = this.#driver.forRelease();
+		try {
+			await ended<void>(driver, (resolve, reject) => {
+				const notify: Notify = (error) => (error ? reject(error) : resolve());
+				driver.act((machine, now) => machine.releaseByToken(bytes, digits, notify, now));
+			});
+		} finally {
+			if (driver !== this.#driver) {
+				await driver.close();
+			}
+		}
+		if (isLate) {
+			throw new ClosedError(`release of "${key}": the lock is released, but the client is closed`, true);
+		}
 	}
 
 	/**

@@ -291,6 +291,14 @@ export class Lock implements AsyncDisposable {
 
 	#release(isFast: boolean): Promise<void> {
 		const { held } = this;
+		if (this.#grant.isReleasedByToken) {
+			this.#wasLostAtRelease = true;
+			// The loss is told when this input ends, and the error may end the process.
+			return Promise.resolve().then(() => {
+				this.#driver.flush();
+				throw this.#loss.reason;
+			});
+		}
 		const released = ended<void>(this.#driver, (resolve, reject) => {
 			const notify: Notify = (error) => {
 				if (!error) {

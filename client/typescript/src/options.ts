@@ -135,6 +135,15 @@ export function defaultName(script = process.argv[1] ?? "", host = hostname(), p
 }
 
 /** Returns the bytes of a client's name. */
+/** Returns the token's digits. */
+export function toToken(token: bigint | string): string {
+	const digits = String(token);
+	if (!["bigint", "string"].includes(typeof token) || !wire.isToken(digits)) {
+		throw new TypeError(`token is ${inspect(token)}: pass the bigint, or the string that detach returns`);
+	}
+	return digits;
+}
+
 export function toName(name: string): string {
 	const bytes = wire.encode(name);
 	if (bytes === undefined || !wire.isName(bytes)) {

@@ -79,10 +79,10 @@ export class Driver {
 	private isTelling = false;
 
 	constructor(
-		settings: Settings,
+		private readonly settings: Settings,
 		private readonly secret: Secret | undefined,
 		private readonly readTls: (() => tls.ConnectionOptions | Promise<tls.ConnectionOptions>) | undefined,
-		logger: Log,
+		private readonly logger: Log,
 		readonly fastRelease: boolean,
 	) {
 		this.log = new ClientLog(logger);
@@ -168,6 +168,15 @@ export class Driver {
 		}
 		this.closing ??= this.finishClosing();
 		return this.closing;
+	}
+
+	/** Returns this driver or, if closing has ended its connections, a new one that the caller closes (SPEC.md 13.31). */
+	forRelease(): Driver {
+		if (!this.isStopped || this.failure.thrown) {
+			return this;
+		}
+		const settings = { ...this.settings, freeAfterExitMs: undefined, emit: undefined };
+		return new Driver(settings, this.secret, this.readTls, this.logger, false);
 	}
 
 	private async finishClosing(): Promise<void> {

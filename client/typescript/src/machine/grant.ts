@@ -47,6 +47,8 @@ export class Grant implements RenewedGrant {
 	onOver: (() => void) | undefined;
 	/** It is the claim of a resumed lock, and outlasts the closing of the client for that lock's release (SPEC.md 13.22). */
 	isClaim = false;
+	/** Its holder's own release then sends nothing, because that could overtake the first release and make it fail. */
+	isReleasedByToken = false;
 
 	private maxHoldMs: number | undefined;
 	private leastNotice = 0; // a leader's notice before the leases began to shrink

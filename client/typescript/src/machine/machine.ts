@@ -47,13 +47,15 @@
  * - claim.ts: the claim of a resumed lock (13.22)
  *
  * The release (13.12) and the fast release (13.24) have no files. They are the methods `release` and `mayReleaseFast` in
- * grant.ts, which a resumed lock overrides. ../lock.ts gives the caller their result.
+ * grant.ts, which a resumed lock overrides. ../lock.ts gives the caller their result. `Machine.releaseByToken` needs no handle.
  */
 import { ClosedError, TooManyCallsError } from "../errors.js";
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
+import type { Notify } from "./call.js";
+import { ResumedGrant } from "./claim.js";
 import { Conn, type ConnHost } from "./conn.js";
-import type { Delivery } from "./delivery.js";
+import { Delivery } from "./delivery.js";
 import { Effects } from "./effects.js";
 import type { Endpoint, EndpointHost } from "./endpoint.js";
 import type { Grant } from "./grant.js";
@@ -65,7 +67,7 @@ import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
 import { verify } from "./renewal.js";
 import type { Search } from "./route.js";
-import { FastReleases } from "./second-try.js";
+import { FastRelease, FastReleases } from "./second-try.js";
 import type { Settings } from "./settings.js";
 import { ShortenedLeases } from "./shortened.js";
 import { Timer, Timers } from "./timers.js";
@@ -306,6 +308,20 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 				this.early.push(search);
 			}
 		}
+	}
+
+	/** Releases a lock by its key and token. If it is this client's own lock, its holder is told first (SPEC.md 13.12). */
+	releaseByToken(key: string, token: string, notify: Notify, now: number): void {
+		const grant = this.heldGrant(key, token);
+		if (!grant) {
+			new Delivery(this, "R", key, token, undefined, notify).start(now);
+			return;
+		}
+		// The R of a resumed lock waits for its claim's record, so the next acquire can't follow it (SPEC.md 13.22).
+		const delivery = grant instanceof ResumedGrant ? new FastRelease(this.fastReleases, grant, notify) : grant.delivery(notify);
+		grant.loseUntilRelease("it was released by its key and token");
+		grant.release(delivery, now);
+		grant.isReleasedByToken = true;
 	}
 
 	/** Ends every call, and reports every lock as lost. Releases and records under way go on (SPEC.md 13.31). */
