@@ -105,6 +105,9 @@ class Testee:
             case "release" if request["lock"] in self.sets:
                 await self.sets[request["lock"]].release()
                 return {"ok": True}
+            case "release_token":
+                await self.client.release(request["key"], request["token"])
+                return {"ok": True}
             case "holder":
                 return {"ok": True, **tell(await self.client.holder(request["key"]))}
             case "watch":

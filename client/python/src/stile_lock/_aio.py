@@ -602,6 +602,18 @@ class AsyncClient(BaseClient):
         call.max_hold = self._limit(max_hold)
         return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None)._count_claim())
 
+    async def release(self, key: str | bytes, token: int | str) -> None:
+        """Releases a lock of which you have only the key and the token. See Client.release.
+
+        A holder in another process goes on until it hears of the loss. If this client holds the lock, its block is
+        cancelled, even if that block makes this call. The release goes on if the call is cancelled.
+        """
+        waiter = TaskWaiter()
+        release = self._begin_token_release(key, token, waiter)
+        if release:
+            in_time = await waiter.wait(RELEASE_BACKSTOP)
+            self._end_token_release(key, release, in_time)
+
     async def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
 

@@ -26,7 +26,18 @@ from ._driver.log import Log
 from ._driver.runtime import monotonic
 from ._driver.settings import Secret, Settings
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, LeaseLost, NoActive, NoConnection, NotGranted, StileError, Unsupported
+from ._errors import (
+    Closed,
+    Forbidden,
+    LeaseLost,
+    NoActive,
+    NoConnection,
+    NotGranted,
+    StileError,
+    Undelivered,
+    Unsupported,
+    for_caller,
+)
 from ._events import Event
 from ._machine import wire
 from ._machine.acquire import ANSWER_GRACE
@@ -35,6 +46,7 @@ from ._machine.delivery import DELIVER_FOR
 from ._machine.endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._machine.once import OnceCall
 from ._machine.periods import NAMES, length_of, period_end
+from ._machine.release import TokenRelease
 from ._work import Unfinished
 
 log = logging.getLogger("stile_lock")
@@ -388,6 +400,27 @@ class BaseClient:
         every, place = to_period(period, zone)
         lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
         return OnceCall(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
+
+    def _begin_token_release(
+        self, key: str | bytes, token: int | str, notify: Callable[[], None]
+    ) -> TokenRelease | None:
+        """Starts a release by key and token. Returns it, unless this thread must not wait for it."""
+        data, number = to_key(key), to_token(token)
+        driver = self._driver
+        if driver is None or driver.inherited:  # otherwise _drive would refuse a finalizer
+            driver = self._drive()
+        release = TokenRelease(driver.machine, data, number)
+        waits = not driver.needs_this_thread()
+        if waits:
+            release.notify = notify
+        driver.post(lambda machine, now: release.begin(now))
+        return release if waits else None
+
+    def _end_token_release(self, key: str | bytes, release: TokenRelease, in_time: bool) -> None:
+        if not in_time:
+            raise Undelivered(f"release {key!r}: the client's thread does not run", may_have_happened=True)
+        if release.error:
+            raise for_caller(release.error)
 
     def _not_run(self, key: str | bytes, began: float, call: OnceCall) -> None:
         if self._hook:

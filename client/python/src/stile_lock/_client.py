@@ -633,6 +633,25 @@ class Client(BaseClient):
         call.max_hold = self._limit(max_hold)
         return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None)._count_claim())
 
+    def release(self, key: str | bytes, token: int | str) -> None:
+        """Releases a lock of which you have only the key and the token, such as a detached one (SPEC.md 13.12).
+
+        A holder in another process is not asked, and goes on until it hears of the loss. If this client holds the
+        lock, its holder is told first, as of any other loss: lock.lost is set, and its block raises LeaseLost.
+
+        The token may be a decimal string. The call waits as Lock.release does, so it does not wait in the client's own
+        threads, and a failure is then logged.
+
+        Raises NotHeld if the token does not hold the key. If may_have_happened is set, an earlier copy of this release
+        may have ended the lock. Also raises Undelivered, Refused or Closed. A closed client sends the release only
+        while it keeps its connections for a lock of its own: see close.
+        """
+        waiter = Waiter()
+        release = self._begin_token_release(key, token, waiter.notify)
+        if release:
+            in_time = waiter.wait(RELEASE_BACKSTOP)
+            self._end_token_release(key, release, in_time)
+
     def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
 

@@ -178,7 +178,7 @@ class Releasing(Attempt):
     def prepare(self, loan: Loan, now: float) -> bytes:
         grant, releases = self.grants[0], loan.releases
         link = loan.links.get(grant.conn)
-        if not link or len(self.grants) > 1 or grant.keeps or grant.claim:
+        if not link or len(self.grants) > 1 or grant.keeps or grant.claim or grant.revoked:
             return b""
         if grant.key in releases or len(releases) >= MAX_RELEASES:
             return b""

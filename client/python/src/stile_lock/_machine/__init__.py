@@ -39,6 +39,7 @@ Locks:
 - shortened.py: the warning of a lease that is shorter than the user asked for (13.33)
 - keep.py: one keep on its way (13.11)
 - renewal.py: renewal in the background, and the check after a lost connection (13.18, 13.32)
+- release.py: the release by key and token (13.12)
 - delivery.py: a release or a cancel on its way (13.12)
 - resume.py: passing a lock on (13.22)
 - claim.py: the claim of a resumed lock (13.22)

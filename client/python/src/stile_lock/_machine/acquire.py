@@ -476,6 +476,9 @@ class Acquire(Routed):
         if self.done or grant is None:
             return
         self._request = self._unconfirmed = None
+        if not grant.held:
+            self._replace(grant, conn, now)
+            return
         if answer.op == b"K":
             grant.lease = answer.lease_ms / 1000
             grant.set_lease(request.sent, grant.lease)
@@ -501,6 +504,9 @@ class Acquire(Routed):
         self._request = self._unconfirmed = None
         self._lost = True
         self._note(request.conn, reason)
+        if not grant.held:
+            self._replace(grant, request.conn, now)
+            return
         if self._nonce:
             del self.machine.grants[grant.token]
             self._known, self._dangling, self._moved_from = True, True, None
@@ -509,6 +515,11 @@ class Acquire(Routed):
         else:
             self._release_late(grant.token, request.conn, now)
         self.route(now)
+
+    def _replace(self, grant: Grant, conn: Conn, now: float) -> None:
+        """Asks again, because another call has ended the grant by its token before it was handed out."""
+        grant.release(grant.delivery(), now)
+        self._start_over(conn, self._no_lease_left(), now)
 
     # The end
 

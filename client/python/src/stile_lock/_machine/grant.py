@@ -22,6 +22,7 @@ FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its ans
 FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
 
 CLIENT_CLOSED = "the client was closed"
+REVOKED = "it was released by its key and token"
 
 
 class GrantHost(DeliveryHost, KeepHost, Protocol):
@@ -44,6 +45,7 @@ class Grant(Renewed):
     why = ""  # why the lock is no longer held
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     claim: Grant | None = None  # of a lock that was resumed (SPEC.md 13.22)
+    revoked = False  # a release by its key and token has taken the place of its holder's release
     in_block = False  # a block or a transaction will release it; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
@@ -187,5 +189,8 @@ class Grant(Renewed):
         self._expect_no_release()
         if self.check(now):
             self._over("it was released")
+        elif self.revoked:
+            delivery.end(LeaseLost(f"release {wire.show(self.key)}: {self.why}"))
+            return
         delivery.grant, delivery.expires = self, self.expires
         delivery.start(now)
