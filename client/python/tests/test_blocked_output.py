@@ -379,6 +379,52 @@ def test_a_hook_hides_no_loss(node: Server, output: Output, fault: str) -> None:
     assert events == ["wait a", "wait b", "loss a", "hold a", "loss b", "hold b"]
 
 
+@pytest.mark.parametrize("error", [SystemExit, KeyboardInterrupt, TimeoutError])
+@pytest.mark.parametrize("where", ["events", "log"])
+def test_a_queue_outlives_the_error_of_a_signal_handler_that_it_calls(
+    stile_node: str, output: Output, where: str, error: type[BaseException]
+) -> None:
+    def shut_down(*_: object) -> None:
+        threads.append(threading.current_thread().name)
+        raise error
+
+    def on_event(event: stile.Event) -> None:
+        if where == "events" and event.kind == "loss":
+            shut_down()
+
+    threads: list[str] = []
+    if where == "log":
+        output.before = shut_down
+    earlier = signal.signal(signal.SIGUSR1, shut_down)
+    try:
+        with stile.Client(stile_node, retry_for=60, on_event=on_event) as locks:
+            for key in "abc":
+                assert locks.acquire(key, max_hold=0.001).lost.wait(60)
+            until(lambda: len(threads) == 3)
+    finally:
+        signal.signal(signal.SIGUSR1, earlier)
+    assert threads == [f"stile_lock.{where}"] * 3
+
+
+def test_under_gevent_a_queue_outlives_a_greenlet_that_exits(stile_node: str) -> None:
+    program = f"""
+{GEVENT}
+import gevent, logging, sys, time, stile_lock
+locks, threads = stile_lock.Client(sys.argv[1]), []
+def shut_down():
+    threads.append(gevent.get_hub().thread_ident)
+    sys.exit()
+logging.getLogger("stile_lock").addFilter(lambda record: gevent.spawn(shut_down) and False)
+for count in (1, 2, 3):
+    locks._log.add(logging.WARNING, "line")
+    while len(threads) < count:
+        time.sleep(0.01)
+    time.sleep(0.01)
+assert len(set(threads)) == 1
+"""
+    run(program, stile_node)
+
+
 @pytest.mark.parametrize("patch", ["", GEVENT, EVENTLET], ids=["threads", "gevent", "eventlet"])
 def test_a_short_program_prints_its_last_lines(stile_node: str, patch: str) -> None:
     program = f"""

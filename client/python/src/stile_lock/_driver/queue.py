@@ -29,7 +29,7 @@ def call_foreign(function: Callable[[], object], caught: type[BaseException] = E
     try:
         function()
     except caught as error:
-        if isinstance(error, KeyboardInterrupt) or is_interrupt(error):
+        if caught is Exception and is_interrupt(error):  # a caller gets its interrupt, and a queue's thread goes on
             raise
         with contextlib.suppress(Exception):
             traceback.print_exc()  # as logging does with the error of a handler
@@ -94,7 +94,9 @@ class BackgroundQueue:
                 if self._pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
                     threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
                 if not self.tasks:
-                    asleep.acquire(True, LONGEST_SLEEP)
+                    # gevent raises these here if they end a greenlet that a log handler or the hook has started.
+                    with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                        asleep.acquire(True, LONGEST_SLEEP)
                     continue
                 with fork.not_during(what):
                     self._began = monotonic()
