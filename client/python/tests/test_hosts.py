@@ -101,6 +101,23 @@ assert lock.lost.wait()
     run(program, stile_node)
 
 
+def test_under_gevent_the_monitor_is_imported_before_a_thread_needs_it(stile_node: str) -> None:
+    program = """
+import os; os.environ["GEVENT_MONITOR_THREAD_ENABLE"] = "1"; os.environ["GEVENT_MAX_BLOCKING_TIME"] = "60"
+from gevent import monkey; monkey.patch_all()
+import sys, threading, stile_lock
+importers = []
+sys.addaudithook(
+    lambda event, details: event == "import" and details[0] == "gevent._monitor"
+    and importers.append(threading.get_native_id())
+)
+with stile_lock.Client(sys.argv[1], retry_for=60, on_event=lambda event: None) as locks, locks.lock("door"):
+    pass
+assert importers == [threading.get_native_id()], importers
+"""
+    run(program, stile_node)
+
+
 def test_under_freezegun(stile_node: str) -> None:
     with stile.Client(stile_node, retry_for=60) as locks, freezegun.freeze_time("2024-01-01") as frozen:
         lock = locks.acquire("frozen", wait=20)

@@ -22,7 +22,9 @@ _own_threads: dict[int, int] = {}  # the process of each thread of a client, sin
 def start_thread(run: Callable[[], None], name: str) -> None:
     """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
     if gevent := patched_gevent():
-        gevent.get_hub()  # the first hub imports modules, and two threads that do so at once can deadlock
+        # The first hub and its monitor import modules, and two hubs that do so at once can deadlock or fail.
+        hub = gevent.get_hub()
+        hub.start_periodic_monitoring_thread()  # does nothing unless the program has enabled the monitor
         gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, native_id()))
     else:
         thread = threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True)
