@@ -181,6 +181,20 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("kind", [stile.Client, stile.AsyncClient])
+def test_the_warning_is_queued_if_nothing_renews_the_lock(stile_node: str, output: Output, kind: type) -> None:
+    async def main() -> None:
+        locks = kind(stile_node, retry_for=60)
+        lock = await settle(locks.acquire("door", lease=TOO_LONG, renew=False))
+        await settle(lock.keep(TOO_LONG + 1))
+        await settle(lock.release())
+        await settle(locks.close())
+
+    asyncio.run(main())
+    assert ["shortened the lease" in message for message in output.messages] == [True, True]
+    assert {vars(record)["writer"] for record in output.records} == {"stile_lock.log"}
+
+
 def test_a_blocked_log_holds_up_no_event_and_no_closing(
     node: Server, output: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -413,7 +427,7 @@ import gevent, logging, sys, time, stile_lock
 locks, threads = stile_lock.Client(sys.argv[1]), []
 def shut_down():
     threads.append(gevent.get_hub().thread_ident)
-    sys.exit()
+    sys.exit(3)
 logging.getLogger("stile_lock").addFilter(lambda record: gevent.spawn(shut_down) and False)
 for count in (1, 2, 3):
     locks._log.add(logging.WARNING, "line")

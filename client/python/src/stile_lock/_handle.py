@@ -425,7 +425,7 @@ class BaseLock(BaseHold):
         self._driver.check_may_wait()
         if last and keep.op == b"K":  # a record needs no untie
             self._driver.untie(self._grant.key, self.token)
-        keep.warnings = []
+        keep.warnings = [] if self._grant.renews else None  # a slow log would use up a lease that nothing renews
         keep.notify, send = notify, self._grant.leave if last else self._grant.begin
         try:
             if last:

@@ -139,7 +139,7 @@ class Acquiring(Attempt):
         )
         call.max_hold = self.max_hold
         call.until_served = self.until_served
-        call.warnings = []
+        call.warnings = [] if self.renews else None  # a slow log would use up a lease that nothing renews
         if self.link:
             call.begin_on(self.link.conn, self.nonce)
         self.calls = (call,)
