@@ -41,9 +41,7 @@ use std::time::Duration;
 
 use crate::driver::loan::Turns;
 use crate::driver::unless;
-use crate::{
-    Acquire, AcquireAll, Builder, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
-};
+use crate::{Acquire, AcquireAll, Builder, Error, Holder, Lock, Locks, Outcome, Period, Result};
 
 /// The blocking form of [`crate::Client`]. For options, see [`Builder::connect_blocking`].
 ///
@@ -75,7 +73,7 @@ impl Client {
     }
 
     /// The blocking form of [`crate::Client::watch`]. The iterator ends after an error, and when
-    /// the client is closed.
+    /// the program closes the client.
     pub fn watch<K: AsRef<str>>(
         &self,
         key: K,
@@ -83,9 +81,7 @@ impl Client {
         let mut watch = Some(self.0.watch(key));
         let turns = self.0.turns();
         std::iter::from_fn(move || match block_on(turns.clone(), watch.as_mut()?.next()) {
-            Err(error) => {
-                watch.take().filter(|_| error.kind() != ErrorKind::Closed).map(|_| Err(error))
-            }
+            Err(error) => watch.take().filter(|_| !error.is_plain_close()).map(|_| Err(error)),
             holder => Some(holder),
         })
     }

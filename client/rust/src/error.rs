@@ -1,4 +1,5 @@
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::machine::holding::Holding;
@@ -23,6 +24,8 @@ pub struct Error {
     pub(crate) is_overdue: bool,
     is_already_resumed: bool,
     pub(crate) holding: Option<Box<Holding>>,
+    /// Why the client can't go on.
+    cause: Option<Arc<Error>>,
 }
 
 /// The category of an [`Error`].
@@ -46,7 +49,9 @@ pub enum ErrorKind {
     Undelivered,
     /// The servers lack a feature that the call needs, such as shares or values.
     Unsupported,
-    /// The client was closed, its runtime has shut down, or it belongs to the parent of a `fork`.
+    /// The client was closed, belongs to the parent of a `fork`, or can't go on. A client can't go on
+    /// after a panic inside it, or when its runtime has shut down. That cause is in the message, and
+    /// is the error's [`source`](std::error::Error::source).
     Closed,
     /// A key, an address or an option is invalid.
     InvalidInput,
@@ -120,6 +125,7 @@ impl Error {
             awaits_values: false,
             is_overdue: false,
             is_already_resumed: false,
+            cause: None,
         }
     }
 
@@ -158,6 +164,18 @@ impl Error {
         Self::new(ErrorKind::Closed, "the client is closed")
     }
 
+    /// Returns the error of a client that can't go on (SPEC.md 13.34).
+    pub(crate) fn broken(cause: &str) -> Self {
+        let message = format!("the client is closed, because {cause}: create a new client");
+        let cause = Some(Arc::new(Self::new(ErrorKind::System, cause)));
+        Self { cause, ..Self::new(ErrorKind::Closed, message) }
+    }
+
+    /// Whether the client is closed, and no failure is the reason.
+    pub(crate) fn is_plain_close(&self) -> bool {
+        self.kind == ErrorKind::Closed && self.cause.is_none()
+    }
+
     pub(crate) fn overdue(self) -> Self {
         Self { is_overdue: true, ..self }
     }
@@ -172,6 +190,7 @@ impl Error {
             awaits_values: false,
             is_overdue: false,
             is_already_resumed: false,
+            cause: None,
         }
     }
 
@@ -211,4 +230,8 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.cause.as_deref()?)
+    }
+}

@@ -22,7 +22,7 @@ impl Shared {
     /// Starts a call on this thread.
     pub fn call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
         let ticket = Ticket::default();
-        self.input(|machine| machine.call(ticket.clone(), start));
+        self.input(|machine| _ = machine.call(ticket.clone(), start));
         self.adopt(ticket)
     }
 

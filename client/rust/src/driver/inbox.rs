@@ -37,11 +37,16 @@ impl Input {
                 machine.call(ticket, |machine, call| machine.acquire(call, key, value, options));
             }
             Self::Release { locks, wait, may_go } => {
+                // All calls are known before the first step, so that its panic would end them all.
+                let register = |(ticket, lock)| (machine.register(ticket), lock);
+                let locks: Vec<_> = locks.into_iter().map(register).collect();
                 let may_go = locks.iter().all(|&(_, lock)| may_go(machine, lock));
-                let start = |(ticket, lock)| machine.release_as(ticket, lock, wait);
-                let calls: Vec<_> = locks.into_iter().map(start).collect();
+                for &(call, lock) in &locks {
+                    machine.release_as(call, lock, wait);
+                }
                 // This is settled before an answer can come, so that a quick `not-held` is logged, too.
                 if may_go {
+                    let calls: Vec<_> = locks.into_iter().map(|(call, _)| call).collect();
                     machine.let_go(&calls);
                 }
             }

@@ -4,7 +4,6 @@
 //! the driver back when the caller stays away, or when a second caller waits.
 
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -35,13 +34,13 @@ impl Engine {
     /// Runs the driver until it stops or `is_over` says so. `is_over` wakes the callers.
     fn run(&mut self, mut is_over: impl FnMut(&mut Driver) -> bool) {
         self.runtime.block_on(poll_fn(|cx| {
-            // A panic drops the driver, which ends all calls. It spares this thread.
-            let poll = AssertUnwindSafe(|| {
-                let mut driver = self.driver.take()?;
-                let is_running = driver.poll(cx, self.timer.as_mut()).is_pending();
-                is_running.then(|| is_over(self.driver.insert(driver)))
-            });
-            if let Ok(Some(false)) = catch_unwind(poll) { Poll::Pending } else { Poll::Ready(()) }
+            let Some(mut driver) = self.driver.take() else { return Poll::Ready(()) };
+            let has_stopped = driver.poll(cx, self.timer.as_mut()).is_ready();
+            if has_stopped || is_over(self.driver.insert(driver)) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
         }));
     }
 }

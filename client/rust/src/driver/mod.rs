@@ -99,7 +99,9 @@ impl Driver {
     }
 
     pub async fn run(mut self) {
-        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        // This panics on a runtime without timers.
+        let Some(timer) = self.shared.guard(|| tokio::time::sleep(Duration::ZERO)) else { return };
+        let mut timer = pin!(timer);
         poll_fn(|cx| {
             let poll = self.poll(cx, timer.as_mut());
             self.wake_callers();
@@ -112,8 +114,18 @@ impl Driver {
         self.to_wake.drain(..).for_each(wake);
     }
 
-    pub fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
+    /// Is ready when the client has finished, or when a panic has ended it.
+    pub fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<()> {
         let shared = Arc::clone(&self.shared);
+        shared.guard(|| self.turn(&shared, cx, timer)).unwrap_or(Poll::Ready(()))
+    }
+
+    fn turn(
+        &mut self,
+        shared: &Shared,
+        cx: &mut Context<'_>,
+        mut timer: Pin<&mut Sleep>,
+    ) -> Poll<()> {
         // Input comes before timers, so that after a stall a server that has answered does not
         // look silent.
         let timer_fired = timer.is_elapsed();
@@ -132,7 +144,7 @@ impl Driver {
         let lifelines = shared.lifelines.as_ref().filter(|_| state.machine.is_closed());
         let is_untying = lifelines.is_some_and(|lifelines| lifelines.poll_untied(cx).is_pending());
         let stage = state.machine.advance_stage(is_untying);
-        if stage == Stage::Finished {
+        if matches!(stage, Stage::Finished | Stage::Broken) {
             return Poll::Ready(());
         }
         self.take_outputs(&mut links, &mut state);
@@ -298,29 +310,34 @@ impl Drop for Driver {
         let mut links = shared.links();
         let mut state = shared.lock_now();
         let is_finished = !state.machine.can_release();
-        state.machine.stop();
-        let outstanding_for = state.machine.outstanding_for();
+        let outstanding_for = shared.step(&mut state.machine, |machine| {
+            machine.orphan("its runtime has shut down");
+            machine.outstanding_for()
+        });
+        let is_broken = state.machine.is_broken();
         self.take_outputs(&mut links, &mut state);
         drop(state);
-        links.iter_mut().for_each(|link| _ = link.write_now());
+        if is_broken {
+            links.drain(..).for_each(|link| link.stream.discard_unsent());
+        }
+        run_foreign(|| links.iter_mut().for_each(|link| _ = link.write_now()));
         drop(links);
 
-        let cx = &mut Context::from_waker(Waker::noop());
-        if !thread::panicking() {
-            self.apply_effects(cx);
+        let has_panicked = is_broken || thread::panicking();
+        if has_panicked {
+            self.effects.retain(Effect::is_log);
         }
+        let cx = &mut Context::from_waker(Waker::noop());
+        run_foreign(|| self.apply_effects(cx));
         if let Some(lifelines) = &shared.lifelines {
             // After a panic, an untie may be missing.
-            lifelines.close_after(if thread::panicking() {
-                Duration::ZERO
-            } else {
-                outstanding_for
-            });
+            let outstanding_for = outstanding_for.ok().filter(|_| !has_panicked);
+            lifelines.close_after(outstanding_for.unwrap_or_default());
         }
         // A runtime drops its tasks in any order, so guards may still have releases to send.
         if is_finished {
             for mut link in shared.links().drain(..) {
-                _ = Pin::new(&mut link.stream).poll_shutdown(cx);
+                run_foreign(|| _ = Pin::new(&mut link.stream).poll_shutdown(cx));
             }
         }
         self.wake_callers();

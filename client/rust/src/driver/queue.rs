@@ -1,5 +1,6 @@
 //! A queue for calls of foreign code, which may hang or panic (SPEC.md 13.34).
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -19,6 +20,12 @@ pub(crate) fn spawn_thread(name: &str, queue: Arc<Queue>) -> io::Result<()> {
 /// Runs foreign code, and returns whether it has ended without a panic.
 pub(crate) fn run_foreign(code: impl FnOnce()) -> bool {
     catch_unwind(AssertUnwindSafe(code)).is_ok()
+}
+
+pub(crate) fn describe_panic(panic: &(dyn Any + Send)) -> String {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+    format!("panicked with message {:?}", message.unwrap_or_default())
 }
 
 pub(crate) struct Queue {

@@ -1,6 +1,8 @@
 //! The machine behind a mutex, where callers and the driver meet.
 
+use std::any::Any;
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
@@ -11,6 +13,7 @@ use tokio::sync::SetOnce;
 use super::inbox::{Inbox, Input, OwnWrite};
 use super::lifeline::Lifelines;
 use super::log::Reports;
+use super::queue::describe_panic;
 use super::socket::Link;
 use crate::error::Result;
 use crate::machine::{Machine, Ticket, Time};
@@ -86,13 +89,53 @@ impl Shared {
     /// Locks the state, and gives the machine the inputs that wait in the inbox.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         // Destructors come here too, and they must not panic.
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock().unwrap_or_else(|poisoned| {
+            let mut state = poisoned.into_inner();
+            // The thread that has panicked may not have named the cause yet.
+            self.fail(&mut state.machine, "one of its threads panicked");
+            state
+        });
         state.inputs.append(&mut self.inbox().inputs);
         while let Some((time, input)) = state.inputs.pop_front() {
             state.machine.set_time(time);
-            input.run(&mut state.machine);
+            _ = self.step(&mut state.machine, |machine| input.run(machine));
         }
         state
+    }
+
+    /// Runs a step of the machine. A panic ends the client instead of the caller (SPEC.md 13.34).
+    pub fn step<T>(
+        &self,
+        machine: &mut Machine,
+        step: impl FnOnce(&mut Machine) -> T,
+    ) -> Result<T> {
+        catch_unwind(AssertUnwindSafe(|| step(machine))).map_err(|panic| {
+            self.fail(machine, &cause_of(&*panic));
+            machine.closed_error()
+        })
+    }
+
+    /// Does the same for code that locks the state itself. Returns `None` after a panic.
+    pub fn guard<T>(&self, code: impl FnOnce() -> T) -> Option<T> {
+        let fail = |panic: Box<dyn Any + Send>| {
+            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            self.fail(&mut state.machine, &cause_of(&*panic));
+        };
+        catch_unwind(AssertUnwindSafe(code)).map_err(fail).ok()
+    }
+
+    /// The driver wakes the callers, and ends.
+    fn fail(&self, machine: &mut Machine, cause: &str) {
+        machine.fail(cause);
+        let driver = self.inbox().driver.take();
+        if let Some(driver) = driver {
+            driver.wake();
+        }
+    }
+
+    /// Asks the machine about a lock, which may turn out to be lost by the clock.
+    pub fn ask<T>(&self, question: impl FnOnce(&mut Machine) -> Result<T>) -> Result<T> {
+        self.step(&mut self.lock_now().machine, question)?
     }
 
     /// Locks the state and tells the machine the time.
@@ -106,13 +149,13 @@ impl Shared {
     pub fn check<'a>(&self, locks: impl IntoIterator<Item = &'a Ticket>) -> Result<()> {
         let now = self.now();
         let mut doubtful = locks.into_iter().filter(|lock| !lock.is_held_at(now));
-        doubtful.try_for_each(|lock| self.lock_now().machine.check(lock.id()))
+        doubtful.try_for_each(|lock| self.ask(|machine| machine.check(lock.id())))
     }
 
     /// Counts and logs a warning that the caller's own call has caused.
     pub fn warn(&self, text: String) {
-        let is_admitted = self.input(|machine| machine.admits_warning(&text));
-        if is_admitted {
+        let is_admitted = self.try_input(|machine| machine.admits_warning(&text));
+        if is_admitted.unwrap_or(true) {
             self.write_warning(text);
         }
     }
@@ -126,14 +169,19 @@ impl Shared {
     }
 
     /// Gives the machine an input, and wakes the driver if that gives it work.
-    pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
+    pub fn input(&self, input: impl FnOnce(&mut Machine)) {
+        _ = self.try_input(input);
+    }
+
+    /// Does the same for an input with a result. Fails if the input has ended the client.
+    pub fn try_input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> Result<T> {
         self.apply(OwnWrite::Counted, input)
     }
 
     /// Gives the machine an input, and writes the releases or cancels on this thread. The process
     /// may exit next, and the driver's runtime may be gone already.
-    pub fn last_input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
-        self.apply(OwnWrite::Always, input)
+    pub fn last_input(&self, input: impl FnOnce(&mut Machine)) {
+        _ = self.apply(OwnWrite::Always, input);
     }
 
     /// Writes the release of a lost lock. Its caller awaits no answer, and may exit next.
@@ -147,7 +195,8 @@ impl Shared {
         let mut inbox = self.inbox();
         if inbox.may_write(own_write) || !inbox.is_open_to(process) {
             drop(inbox);
-            return self.apply_in(process, own_write, |machine| input.run(machine));
+            _ = self.apply_in(process, own_write, |machine| input.run(machine));
+            return;
         }
         inbox.inputs.push_back((time, input));
         let driver = inbox.driver.take();
@@ -158,7 +207,11 @@ impl Shared {
     }
 
     /// Gives the machine an input on this thread.
-    pub fn apply<T>(&self, own_write: OwnWrite, input: impl FnOnce(&mut Machine) -> T) -> T {
+    pub fn apply<T>(
+        &self,
+        own_write: OwnWrite,
+        input: impl FnOnce(&mut Machine) -> T,
+    ) -> Result<T> {
         self.apply_in(process::id(), own_write, input)
     }
 
@@ -167,7 +220,7 @@ impl Shared {
         process: u32,
         own_write: OwnWrite,
         input: impl FnOnce(&mut Machine) -> T,
-    ) -> T {
+    ) -> Result<T> {
         let mut state = self.lock_now();
         let State { machine, driver_due, .. } = &mut *state;
         if self.inbox().pid != process {
@@ -176,7 +229,7 @@ impl Shared {
             _ = self.closed.set(());
         }
         let events = machine.events.len();
-        let output = input(machine);
+        let output = self.step(machine, input);
         // The hook gets the events of this input in the caller's context.
         let events = machine.events.split_off(events);
         let has_output = machine.has_output();
@@ -192,7 +245,7 @@ impl Shared {
         });
         drop((inbox, state));
         if writes {
-            self.write();
+            self.guard(|| self.write());
         }
         if let Some(driver) = driver {
             driver.wake();
@@ -221,4 +274,8 @@ impl Shared {
             driver.wake();
         }
     }
+}
+
+fn cause_of(panic: &(dyn Any + Send)) -> String {
+    format!("it {}", describe_panic(panic))
 }

@@ -1,6 +1,5 @@
 //! Opens connections: the secret, the lookup, TCP and TLS (SPEC.md 13.2).
 
-use std::any::Any;
 use std::collections::HashMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
-use super::queue::{Spawn, spawn_thread};
+use super::queue::{Spawn, describe_panic, spawn_thread};
 use super::secret::Secret;
 use crate::machine::Plan;
 use crate::machine::address::Address;
@@ -100,16 +99,11 @@ async fn detached<T: Send + 'static>(
         // A source of secrets may use the runtime.
         let _context = runtime.enter();
         let result = catch_unwind(AssertUnwindSafe(work));
-        _ = sender.send(result.unwrap_or_else(|panic| Err(error_of(&*panic))));
+        _ = sender
+            .send(result.unwrap_or_else(|panic| Err(io::Error::other(describe_panic(&*panic)))));
     };
     thread::Builder::new().name("stile-lock-dial".into()).spawn(run)?;
     result.await.map_err(io::Error::other)?
-}
-
-fn error_of(panic: &(dyn Any + Send)) -> io::Error {
-    let formatted = panic.downcast_ref::<String>().map(String::as_str);
-    let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
-    io::Error::other(format!("panicked with message {:?}", message.unwrap_or_default()))
 }
 
 #[derive(Clone, Default)]

@@ -493,7 +493,7 @@ impl Acquire {
     }
 
     pub fn abort(&mut self, m: &mut Machine) {
-        self.fail(Error::closed(), m);
+        self.fail(m.closed_error(), m);
         self.report_place(m);
     }
 

@@ -17,7 +17,8 @@ impl Machine {
         call
     }
 
-    pub(super) fn register(&mut self, ticket: Ticket) -> Id {
+    /// From now on the call gets a result, even if the client fails.
+    pub fn register(&mut self, ticket: Ticket) -> Id {
         let call = Id(self.next_number());
         ticket.notes().id = call;
         self.calls.insert(call, ticket);

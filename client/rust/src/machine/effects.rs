@@ -37,6 +37,12 @@ pub(crate) enum Effect {
     Log(log::Level, String),
 }
 
+impl Effect {
+    pub fn is_log(&self) -> bool {
+        matches!(self, Self::Log(..))
+    }
+}
+
 impl Machine {
     pub fn has_output(&self) -> bool {
         self.output_len() > 0

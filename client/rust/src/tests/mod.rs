@@ -1,8 +1,9 @@
-//! All but the layers, the vectors and the lifelines run the whole client on Tokio's paused clock,
-//! without sockets.
+//! All but the layers, the vectors and the lifelines run the whole client without sockets. They use
+//! Tokio's paused clock, unless they need a second thread.
 
 mod batches;
 mod blocked;
+mod broken;
 mod bursts;
 mod cancellation;
 mod closing;

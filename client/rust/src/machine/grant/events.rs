@@ -4,7 +4,6 @@ use std::mem;
 
 use super::Grant;
 use crate::EventKind;
-use crate::error::ErrorKind;
 use crate::machine::{Heard, Id, Machine};
 
 impl Machine {
@@ -26,7 +25,7 @@ impl Grant {
         let heard = mem::take(&mut self.ticket.notes().heard);
         let (key, token) = (&self.key, self.lease.token);
         if heard != Heard::Nothing {
-            let loss = self.lost.as_ref().filter(|error| error.kind() != ErrorKind::Closed);
+            let loss = self.lost.as_ref().filter(|error| !error.is_plain_close());
             m.events.extend(loss.map(|error| crate::Event::loss(key, token, error)));
         }
         if heard == Heard::Wait {

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::{Grant, released};
-use crate::error::Error;
 use crate::machine::claim::Claim;
 use crate::machine::delivery::Delivery;
 use crate::machine::wire::Command;
-use crate::machine::{Heard, Id, Machine, NEVER, Ticket, Time};
+use crate::machine::{Heard, Id, Machine, NEVER, Time};
 
 impl Machine {
     /// Starts a release that no caller waits for.
@@ -17,8 +16,7 @@ impl Machine {
 
     /// Starts a release as a call, which a closed client still serves (SPEC.md 13.31). After `wait`
     /// the call is overdue, and the release goes on.
-    pub fn release_as(&mut self, ticket: Ticket, grant: Id, wait: Duration) -> Id {
-        let call = self.register(ticket);
+    pub fn release_as(&mut self, call: Id, grant: Id, wait: Duration) {
         if self.can_release() {
             let until = self.now.saturating_add(wait);
             self.update(grant, |grant: &mut Grant, m| grant.release(Some(call), until, m));
@@ -27,14 +25,13 @@ impl Machine {
             self.release(grant);
             self.finish(call, Err(self.closed_error()));
         }
-        call
     }
 }
 
 impl Grant {
     fn release(&mut self, call: Option<Id>, overdue_at: Time, m: &mut Machine) {
         let held = self.check(m);
-        let closed = m.is_closed().then(|| Error::closed().context("lock", &self.key));
+        let closed = m.is_closed().then(|| m.closed_error().context("lock", &self.key));
         let was_observed = self.ticket.notes().heard != Heard::Nothing;
         self.report_end(m);
         self.end(m);
