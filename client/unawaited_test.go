@@ -78,6 +78,36 @@ func TestUndeliveredFastReleaseIsNoBusyKey(t *testing.T) {
 	})
 }
 
+// The node keeps the lock through an outage, which outlasts both the release and the lease that the client counts on.
+func TestGivenUpFastReleaseIsNoBusyKey(t *testing.T) {
+	for _, outage := range []time.Duration{6 * time.Second, 9 * time.Second} {
+		for _, lease := range []time.Duration{3 * time.Second, 5500 * time.Millisecond, time.Minute} {
+			virtual(t, func(w *world) {
+				var hasGranted atomic.Bool
+				w.server("n0:5625", func(c *sconn, r request4) {
+					switch {
+					case !hasGranted.Swap(true):
+						c.send("A k 7 %v", lease.Seconds())
+					case time.Since(w.start) < outage:
+						time.Sleep(time.Millisecond)
+						refusing(c, r)
+					case r.op == opA:
+						c.send("T k")
+					default:
+						refusing(c, r)
+					}
+				})
+				c := w.client("n0:5625", FastRelease())
+				check(t, c.Do(bg, "k", noWork, Lease(lease)))
+				ran, err := c.RunIfFree(bg, "k", noWork)
+				if ran || !timedOutUnserved(err) || w.ms() < outage.Milliseconds() {
+					t.Errorf("with an outage of %v and a lease of %v, at %d ms: %v, %v", outage, lease, w.ms(), ran, err)
+				}
+			})
+		}
+	}
+}
+
 // grantingLate is a node that refuses the first copy of a release, holds the next acquire until
 // its try has ended, and refuses cancels for a while.
 func (w *world) grantingLate(refusesCancelsFor time.Duration) {

@@ -60,11 +60,12 @@ type delivery struct {
 
 // deliveries has all deliveries that have not ended.
 type deliveries struct {
-	m      *Machine
-	all    list[delivery] // within their 5 s
-	owed   []*delivery
-	timer  timer        // for owed
-	counts [weights]int // of all; that of weightNone means nothing
+	m       *Machine
+	all     list[delivery] // within their 5 s
+	owed    []*delivery
+	timer   timer        // for owed
+	counts  [weights]int // of all; that of weightNone means nothing
+	givenUp int          // counts the unawaited releases that were dropped from owed without an answer
 }
 
 // start writes the first copy.
@@ -374,8 +375,12 @@ func (d *delivery) isStillOwed() bool {
 // resendOwed sends all owed releases, or only those that found no connection last time.
 func (q *deliveries) resendOwed(all bool) {
 	for _, d := range q.owed {
-		if !d.isStillOwed() {
-			d.stopSending()
+		if d.isStillOwed() {
+			continue
+		}
+		d.stopSending()
+		if !d.isDone && d.grant.release.isUnawaited {
+			q.givenUp++
 		}
 	}
 	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool { return !d.isStillOwed() })

@@ -39,11 +39,8 @@ func (d *delivery) removeOwed() {
 	}
 }
 
-// owesUnawaited reports whether an unawaited release of the key was undelivered for its 5 s, and still is. s may be nil.
+// owesUnawaited reports whether an unawaited release of the key was undelivered for its 5 s, and still is.
 func (s *keyState) owesUnawaited(now Time) bool {
-	if s == nil {
-		return false
-	}
 	for d := range s.owed.all() {
 		if now < d.grant.expires {
 			return true
@@ -58,10 +55,12 @@ type ownReleases struct {
 	only      *delivery // nil if there are several, as for a share
 	refusedOn *Conn     // where the acquire was answered T
 	cancel    *delivery // of its nonce, if a server may have granted that
+	givenUp   int       // deliveries.givenUp at the start
 }
 
 func (own *ownReleases) find(a *acquire) {
 	own.count = a.keyState.unawaited.len
+	own.givenUp = a.m.deliveries.givenUp
 	if a.keyState.owesUnawaited(a.m.now) {
 		own.count++
 	} else if own.count == 1 {
@@ -78,6 +77,14 @@ func (own *ownReleases) cameFirst() bool {
 	}
 	wasAnswered := d.failure == nil || errors.Is(d.failure.Reason, ErrNotHeld)
 	return wasAnswered && d.copies == 1 && d.lastConn == own.refusedOn
+}
+
+// areUndelivered reports whether a release of the key is still owed, or may have been given up. A release is given up when
+// the count of its lease ends, but an outage extends the lease at the server.
+func (own *ownReleases) areUndelivered(m *Machine, key string) bool {
+	state := m.keys.of[key]
+	isOwed := state != nil && state.owed.len > 0
+	return isOwed || m.deliveries.givenUp != own.givenUp
 }
 
 func (a *acquire) mayHaveMetOwnLock(failure *Failure) bool {
@@ -126,7 +133,7 @@ func (s *secondTry) onTimer() {
 	own := &s.first.own
 	firstMayHold := own.cancel != nil && own.cancel.failure != nil && !m.isClosed()
 	switch {
-	case firstMayHold || m.keys.of[s.first.key].owesUnawaited(m.now):
+	case firstMayHold || own.areUndelivered(m, s.first.key):
 		// The client itself may still be in the way, so the timeout says nothing about others.
 		failure := s.failure(ErrTimeout)
 		failure.Unserved = true
