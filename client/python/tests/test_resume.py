@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import itertools
 import json
 import sys
@@ -117,6 +118,46 @@ def test_a_lost_first_keep_caps_the_counts_of_the_resumed_lock(lease_ms: int) ->
     sent = world.now
     world.ends(world.keep(call.grant, 600), 0.1)
     assert call.grant.expires == sent + 0.99 * 30
+
+
+def test_the_resume_of_a_lock_that_the_client_holds_sends_nothing() -> None:
+    world, _ = served("s1:1")
+    grant = world.hold(lease=600)
+    received = world.servers["s1:1"].received
+    received.clear()
+    call = resume(world)
+    world.run(1)
+    assert type(call.error) is stile.NotHeld
+    assert "detach it first" in str(call.error)
+    assert (received, grant.held) == ([], True)
+
+
+@pytest.mark.parametrize("is_abandoned", [False, True])
+def test_a_grant_that_arrives_during_its_resume_is_left_alone_or_lost(is_abandoned: bool) -> None:
+    outcomes = set()
+    for step in range(8):
+        world, table = served("s1:1")
+        server = world.servers["s1:1"]
+        world.hold("other")
+        server.on["A"] = None
+        acquire = world.acquire(lease=600)
+        world.run(0.01)
+        conn = server.asking
+        table.serve(server)
+        table.holders["door"] = dataclasses.replace(table.holders["other"], token=7)
+        table.set_lease("door", 600)
+        call = resume(world, token=7)
+        world.run(step * 0.0005)
+        conn.received(b"A door 7 600\n", world.now)
+        if is_abandoned:
+            call.give_up(stile.Closed, "the caller gave up", world.now)
+        world.run(1)
+        assert acquire.grant
+        assert type(call.error) is (stile.Closed if is_abandoned else stile.NotHeld)
+        assert acquire.grant.held == ("K door 7 30" not in server.received), step
+        assert sorted(table.holders) == ["door", "other"]
+        outcomes.add(acquire.grant.held)
+    assert outcomes == {False, True}
 
 
 def test_a_lock_that_is_gone_leaves_no_claim() -> None:

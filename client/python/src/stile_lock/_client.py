@@ -625,8 +625,8 @@ class Client(BaseClient):
         KEY#resumed-TOKEN. If a process dies with the lock, its claim stays until the lease ends, or until
         free_after_exit frees both.
 
-        Raises AlreadyResumed, after 1 second, if another caller has the lock; NotHeld if the lock is gone; and the
-        errors of acquire.
+        Raises AlreadyResumed, after 1 second, if another caller has the lock; NotHeld if the lock is gone, or if
+        this client still holds it and has not detached it; and the errors of acquire.
         """
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)

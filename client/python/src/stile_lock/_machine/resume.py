@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from .._errors import AlreadyResumed, NoActive, NoConnection, NotGranted, NotHeld
+from .._errors import AlreadyResumed, NoActive, NoConnection, NotGranted, NotHeld, StileError
 from . import wire
 from .acquire import InternalAcquire
 from .claim import Resumed, claim_key, release_claim
@@ -29,6 +29,32 @@ class TakeOver(Ask):
 
     def __init__(self, machine: ScriptHost, key: bytes, token: int, lease_ms: int) -> None:
         super().__init__(machine, key, b"keep", wire.keep(key, token, lease_ms), token)
+        self._was_sent = False
+
+    def refusal(self, now: float) -> NotHeld | None:
+        """Returns an error if this client holds the lock, whose lease the keep could shorten behind its count."""
+        own = self.machine.grants.get(self._token)
+        if own and own.key == self.key and own.check(now):
+            return NotHeld(f"{self._name}: this client has that lock already: detach it first")
+        return None
+
+    def _send(self, conn: Conn, now: float) -> None:
+        if error := self.refusal(now):
+            self._fail(error, now)
+            return
+        self._was_sent = True
+        super()._send(conn, now)
+
+    def late_refusal(self, now: float) -> NotHeld | None:
+        """Is refusal for a lock that the client has got since the keep was sent. That lock's count may be too long."""
+        refusal = self.refusal(now) if self._was_sent else None
+        if refusal:
+            self.machine.grants[self._token].end("a call of resume in this client may have shortened its lease")
+        return refusal
+
+    def _fail(self, error: StileError, now: float) -> None:
+        self.late_refusal(now)
+        super()._fail(error, now)
 
     def _move_on(self, request: Request, now: float) -> None:
         self.copy_lost = True
@@ -53,15 +79,18 @@ class Resume(Script):
         self.grant: Resumed | None = None
 
     def _run(self) -> Steps:
+        keep = TakeOver(self.machine, self._key, self._token, self._lease_ms)
+        is_resumed = isinstance(self.machine.grants.get(self._token), Resumed)  # its claim then refuses this call
+        if not is_resumed and (refusal := keep.refusal(self._now)):
+            raise refusal
         yield from self._acquire_claim()
         claim = self.grants[0]
         self._check_claim()
-        keep = TakeOver(self.machine, self._key, self._token, self._lease_ms)
         yield keep
         if self._now >= keep.sent + COUNTED * keep.lease_ms / 1000:
             raise NotHeld(f"{self._name}: the token {self._token} does not hold the key")
-        if self._token in self.machine.grants:
-            raise NotHeld(f"{self._name}: this client has that lock already: detach it first")
+        if refusal := keep.late_refusal(self._now):
+            raise refusal
         self._check_claim()
         self.machine.shortened.check(self, self._key, self._lease_ms, keep.lease_ms, self._now - keep.sent)
         grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._share)
