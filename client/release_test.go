@@ -399,3 +399,23 @@ func TestCoreLateGrantIsReleased(t *testing.T) {
 		}
 	})
 }
+
+func TestReleaseByTokenTellsTheOwnHolderFirst(t *testing.T) {
+	virtual(t, func(w *world) {
+		d := newNode()
+		s := w.nodeServer("n0:5625", d)
+		c := w.client("n0:5625")
+		l := w.must(c, "k", Renewed())
+		s.script(func(c *sconn, r request4) {
+			if l.Context().Err() == nil {
+				t.Errorf("the node reads %q while the holder goes on", r.text)
+			}
+			d.handle(c, r)
+		})
+		check(t, c.Release(bg, "k", l.Token()))
+		time.Sleep(time.Minute)
+		if len(s.seen("R")) != 1 || len(s.seen("K")) != 0 {
+			t.Errorf("the node has read %v and %v", s.seen("R"), s.seen("K"))
+		}
+	})
+}

@@ -84,9 +84,9 @@ def number(run: Run, prefix: str, name: str) -> int:
 def exists(test: str) -> bool:
     """Reports whether a scenario or a Go test has this name."""
     if test.startswith("Test"):
-        files, text = ROOT.glob("server/**/*_test.go"), f"func {test}("
+        files, text = [*ROOT.glob("server/**/*_test.go"), *ROOT.glob("client/*_test.go")], f"func {test}("
     else:
-        files, text = ROOT.glob("features/**/*.feature"), f"@{test} "
+        files, text = [*ROOT.glob("features/**/*.feature")], f"@{test} "
     return any(text in file.read_text(encoding="utf-8") for file in files)
 
 

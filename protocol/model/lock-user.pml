@@ -59,6 +59,9 @@ active [3] proctype User() {
   /* Releasing (13.12, 13.24). The second try of a call after a fast release has a fresh nonce, as a second call has. */
   :: d_step { MAY_RELEASE && IS_FREE && MAY_SEND && !(HAS_CLAIM && down);
        release() }
+  :: d_step { ME.state == Held && !STRAY.op && !RULE(R_tell_first); /* with the rule, this is the step above */
+       printf("client %d releases its own lock by key and token, and its work goes on\n", c);
+       send(STRAY, R, 0, ME.token, 0) }
   :: d_step { ME.state == Releasing && IS_FREE && MAY_SEND;
        send(AWAITED, R, 0, ME.token, 0) }
   :: d_step { ME.state == Held && IS_FREE && !STRAY.op && !ME.resumed && HAS(F_fast_release);
@@ -88,6 +91,9 @@ active [3] proctype User() {
          claimant = c + 1;
          claimLeft = lease
        END }
+  :: d_step { ME.state == Held && !STRAY.op && !RULE(R_resume_own);
+       printf("client %d begins to resume its own lock, and then refuses that call\n", c);
+       send(STRAY, K, 0, ME.token, SHORT) }
   :: d_step { WANTS_LOCK && HAS_CLAIM && claimLeft < lease && !down;
        claimLeft = lease;
        printf("client %d renews its claim\n", c) }

@@ -70,6 +70,8 @@
 #define R_granted_lease   41 /* 13.11 the lease in the answer counts, and not the one that was asked for */
 #define R_only_answers    42 /* 13.11 a keep raises the count only when it is answered */
 #define R_tell_the_work   43 /* 13.32 the work is told when the count ends */
+#define R_resume_own      44 /* 13.15 a resume sends no keep for a lock that the client still counts on */
+#define R_tell_first      45 /* 13.12 a release by key and token tells the client's own holder first */
 
 mtype = {
   A, K, R, C, F,
