@@ -172,6 +172,8 @@ func (t *testee) do(ctx context.Context, r request) reply {
 			return failed(err)
 		}
 		return t.granted(lock.Context(), r, lock)
+	case "release_token": // for the fault test
+		return or(reply{"ok": true}, c.Release(ctx, r.Key, r.Token))
 	case "enter":
 		return t.enter(ctx, c, r, opts)
 	case "leave":

@@ -57,6 +57,7 @@ func (l *Library) Workers() []Worker {
 		{Caller: l.name, Pause: 60 * time.Millisecond, Activities: []Activity{
 			{"lock", l.lock}, {"several keys", l.severalKeys}, {"block", l.block},
 			{"once", l.once}, {"holder", l.holder}, {"try after a block", l.tryAfterBlock},
+			{"release by token", l.releaseByToken},
 		}},
 		{Caller: l.name, Pause: 60 * time.Millisecond, Activities: []Activity{{"watch", l.watch}}},
 	}
@@ -130,15 +131,40 @@ func (l *Library) granted(g *judge.Grant, r reply) {
 }
 
 func (l *Library) release(ctx context.Context, g *judge.Grant, id int) bool {
+	return l.sendRelease(ctx, g, testee.Request{Do: "release", Lock: id})
+}
+
+func (l *Library) sendRelease(ctx context.Context, g *judge.Grant, request testee.Request) bool {
 	g.ReleaseSent = time.Now()
-	r := l.call(ctx, testee.Request{Do: "release", Lock: id})
+	r := l.call(ctx, request)
 	switch {
 	case r.OK:
 		g.Released = r.done
-	case r.Error == "not_held":
+	case r.Error == "not_held" && (request.Token == "" || r.Outcome == "no"):
+		// Without the lock's count, a client can't tell the echo of its own copy from a refusal (SPEC.md 13.12).
 		g.Refused = r.done
 	}
 	return r.OK
+}
+
+// releaseByToken releases a lock that the client still holds, or one that it has detached.
+func (l *Library) releaseByToken(ctx context.Context, random *rand.Rand) bool {
+	g := l.newGrant(l.name, random)
+	acquired := l.acquire(ctx, "acquire", g, lease)
+	if !acquired.OK {
+		return false
+	}
+	work(random)
+	isDetached := random.IntN(2) == 0
+	if isDetached {
+		l.call(ctx, testee.Request{Do: "detach", Lock: acquired.ID})
+	}
+	isReleased := l.sendRelease(ctx, g, testee.Request{Do: "release_token", Key: &g.Key, Token: acquired.Token})
+	r := l.call(ctx, testee.Request{Do: "lock", Lock: acquired.ID})
+	if r.OK && *r.Held {
+		l.Record.Report(judge.OddAnswer, l.name, r.sent, "%s still holds %v after the release by key and token", l.name, g)
+	}
+	return isReleased
 }
 
 func (l *Library) lock(ctx context.Context, random *rand.Rand) bool {
