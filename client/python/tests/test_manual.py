@@ -2,7 +2,9 @@
 
 import re
 import threading
+import time
 from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import pytest
@@ -21,7 +23,7 @@ class Routed(Exception):
 
 
 def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
-    skip, several, watch, pass_on = examples("patterns.md")
+    skip, several, watch, pass_on, _ = examples("patterns.md")
     (lead,) = examples("leader-election.md")
     (once,) = examples("cron-jobs.md")
     led = threading.Event()
@@ -67,3 +69,35 @@ def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
         assert record
         assert seen[-1] == record.token
     leader.join()
+
+
+def test_back_end(stile_node: str) -> None:
+    def back_end(locks: stile_lock.Client) -> tuple[Any, Any]:
+        names: dict[str, Any] = {"locks": locks, "stile_lock": stile_lock}
+        exec(examples("patterns.md")[-1], names)
+        return names["acquire"], names["release"]
+
+    def patiently(acquire: Any, *arguments: object) -> Any:
+        """On a busy machine, a node may miss the 200 ms of a try."""
+        for _ in range(100):
+            try:
+                return acquire(*arguments)
+            except stile_lock.NotGranted:
+                time.sleep(0.1)
+        return acquire(*arguments)
+
+    with stile_lock.Client(stile_node) as first, stile_lock.Client(stile_node) as second:
+        acquire, _ = back_end(first)
+        _, release = back_end(second)
+        assert patiently(acquire, "user josé", "ann", 600) is True
+        assert patiently(acquire, "user josé", "bob", 600) is False
+        assert not release("user josé", "bob")
+        assert release("user josé", "ann")
+        assert not release("user josé", "ann")
+
+        assert patiently(acquire, "user josé", "bob", 1) is True
+        with second.lock("user%20jos%C3%A9", wait=60, value="cid"):  # the TTL has ended bob's lock
+            assert not release("user josé", "bob")
+
+    with stile_lock.Client("127.0.0.1:1") as unreachable, pytest.raises(stile_lock.StileError):
+        back_end(unreachable)[0]("user josé", "ann", 600)
