@@ -11,7 +11,10 @@ from world import World
 
 import stile_lock as stile
 from stile_lock._driver.loan import Releasing
+from stile_lock._machine.acquire import Acquire
 from stile_lock._machine.grant import Grant
+from stile_lock._machine.once import OnceCall
+from stile_lock._machine.wire import NO_QUEUE
 from stile_lock.testing import Server
 
 
@@ -103,6 +106,70 @@ def test_a_try_behind_an_undelivered_release_is_unserved(after: float) -> None:
     assert isinstance(call.error, stile.NotGranted)
     assert call.error.unserved
     assert "own release" in str(call.error)
+
+
+def release_unawaited(world: World, how: str, lease: float) -> None:
+    """Gets the key, and releases it while the server goes down."""
+    acquire = all_of(world, "door gate", 0) if how == "several" else world.acquire(lease=lease)
+    world.run(0.01)
+    grant = next(iter(world.machine.grants.values()))
+    world.servers["s1:1"].goes_down()
+    world.run(0.01)
+    if how in ("cancelled", "several"):
+        acquire.abandon(world.now)
+        return
+    attempt = Releasing([grant], how == "fast")
+    attempt.join(world.machine, lambda: None, world.now)
+    if how == "left":
+        attempt.go_on(world.machine, world.now)
+
+
+@pytest.mark.parametrize("call", ["try", "once"])
+@pytest.mark.parametrize(
+    ("how", "lease", "begins", "outage"),
+    [
+        *((how, 30, 0, outage) for how in ("fast", "left", "cancelled", "several") for outage in (2, 7)),
+        *((how, 30, 6, 7) for how in ("fast", "awaited")),  # the release is owed when the call begins
+        ("fast", 3, 0, 7),  # the release is given up before the call is answered
+        ("fast", 7, 6, 9),  # so is the release that was owed
+    ],
+)
+def test_after_an_outage_the_own_released_lock_does_not_make_the_key_busy(
+    call: str, how: str, lease: float, begins: float, outage: float
+) -> None:
+    world = World("s1:1", retry_for=60)
+    table, server = Table(world), world.servers["s1:1"]
+    world.run(0.1)
+    release_unawaited(world, how, lease)
+    table.set_lease("door", 600)  # an outage may add to a lease
+    world.later(outage, lambda: setattr(server, "up", True))
+    world.run(begins)
+    trying: Acquire | OnceCall
+    if call == "try":
+        trying = Acquire(world.machine, b"door", NO_QUEUE, 30_000)
+        trying.until_served = True
+    else:
+        trying = OnceCall(world.machine, b"door", 60.0, None, 0, 30_000, 1, 0.0, None)
+    world.machine.begin(trying, world.now)
+    world.run(20)
+    assert trying.done
+    if trying.error is None:
+        assert table.holders["door"].token != 101
+    else:
+        assert outage > 5
+        assert isinstance(trying.error, stile.NotGranted)
+        assert trying.error.unserved
+
+
+def test_a_block_that_stops_waiting_for_its_release_leaves_it_to_the_next_try(
+    node: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 0.001)
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        with locks.lock("door") as lock:
+            node.kill()
+        until(lambda: b"door" in lock._driver.machine.hurried)
+        node.start()
 
 
 @pytest.mark.parametrize("cancel_arrives", [True, False])

@@ -290,6 +290,7 @@ class BaseHold(Guarded):
         if must_confirm and not in_time:
             raise Undelivered(f"release of {self._name}: the client's thread does not run", may_have_happened=True)
         if not in_time:
+            self._go_on(attempt)
             text = "no server has confirmed the release of %s yet; retrying in the background"
             self._driver.log.tell(logging.WARNING, text, self._name)
         if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:

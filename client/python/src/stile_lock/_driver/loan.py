@@ -162,7 +162,7 @@ class Acquiring(Attempt):
         if self.calls:
             self.calls[0].abandon(now)
         elif self.done and self.grant:
-            self.grant.release(self.grant.delivery(), now)
+            self.grant.give_back(now)
 
 
 class Releasing(Attempt):
@@ -202,6 +202,8 @@ class Releasing(Attempt):
     def go_on(self, machine: Machine, now: float) -> None:
         """Leaves the release to the machine."""
         self.join(machine, lambda: None, now)
+        for delivery in self.calls:
+            delivery.hurry()
 
 
 class Loan:

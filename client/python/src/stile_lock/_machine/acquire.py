@@ -94,7 +94,7 @@ class Acquire(Routed):
     until_served = False  # it tries once, and waits for a node beyond the 200 ms (SPEC.md 13.7)
     is_internal = False
     trying = False  # its requests do not queue, whatever its wait
-    _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
+    _releases: Sequence[Delivery] = ()  # the unawaited releases of its key that were under way at its start
     _second_try: SecondTry | None = None
     _request_lost = False  # a request with the nonce will never be answered, or has left a grant
     _doubted: tuple[Grant, ...] = ()  # the grants whose confirming keep was lost
@@ -377,7 +377,9 @@ class Acquire(Routed):
 
     def _release_late(self, token: int, conn: Conn, now: float) -> None:
         self.machine.forget(token)
-        Delivery(self.machine, b"R", self.key, token, b"", conn).start(now)
+        release = Delivery(self.machine, b"R", self.key, token, b"", conn)
+        release.hurried = True
+        release.start(now)
 
     def _stop_asking(self) -> None:
         """Abandons the current attempt, because an earlier request was answered."""
@@ -518,7 +520,7 @@ class Acquire(Routed):
 
     def _replace(self, grant: Grant, conn: Conn, now: float) -> None:
         """Asks again, because another call has ended the grant by its token before it was handed out."""
-        grant.release(grant.delivery(), now)
+        grant.give_back(now)
         self._start_over(conn, self._no_lease_left(), now)
 
     # The end
@@ -637,7 +639,7 @@ class Acquire(Routed):
         """Cancels the acquire. A grant that arrives later is released."""
         if self.done:
             if self.grant:
-                self.grant.release(self.grant.delivery(), now)
+                self.grant.give_back(now)
             return
         if second_try := self._second_try:
             self._second_try = None

@@ -22,10 +22,7 @@ def claim_key(key: bytes, token: int) -> bytes:
 
 def release_claim(claim: Grant, now: float) -> Delivery:
     """Nobody learns of a failure, after which the lease ends the claim."""
-    delivery = claim.delivery()
-    delivery.hurried = True
-    claim.release(delivery, now)
-    return delivery
+    return claim.give_back(now)
 
 
 class Resumed(Grant):

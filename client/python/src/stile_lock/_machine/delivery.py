@@ -118,6 +118,12 @@ class Delivery(Call):
         if self.hurried:
             self.machine.hurried.setdefault(self._key, []).append(self)
 
+    def hurry(self) -> None:
+        """Notes that the caller of a release has stopped waiting for it."""
+        if not (self.hurried or self.done):
+            self.hurried = True
+            self._register()
+
     def _unregister(self) -> None:
         machine = self.machine
         del machine.deliveries[self]
@@ -145,6 +151,9 @@ class Delivery(Call):
     @property
     def awaited(self) -> bool:
         return not (self.done or self.left)
+
+    def is_for(self, token: int) -> bool:
+        return token == self._token
 
     def preceded(self, acquire: Request) -> bool:
         """Whether the first copy had its effect before the server read that request."""
@@ -303,21 +312,21 @@ class Delivery(Call):
 class Owed(Delivery):
     """A release that was undelivered after 5 s. It is sent every 3 s and after an outage, until the lease ends."""
 
-    owed = True
+    owed = hurried = True
 
     def __init__(self, first: Delivery) -> None:
         super().__init__(first.machine, b"R", first._key, first._token, b"", first._origin)
         self.expires = self._ends = first.expires
         self._turns = first._turns
-        self.hurried, self.claimed, self._first = first.hurried, first.claimed, first._first
+        self.claimed, self._first = first.claimed, first._first
 
     def start(self, now: float) -> None:
         self._register()
         self._again(now, RECONNECT_EVERY)
 
     def _on_timer(self, now: float) -> None:
-        if now >= self._ends:
-            self.end(None)
+        if now >= self._ends:  # an outage may have added to the lease, so the lock can still refuse an acquire
+            self.end(Undelivered(f"release {wire.show(self._key)}: not confirmed", may_have_happened=True))
             return
         self._again(now, RECONNECT_EVERY)
         if self._undelivered() and any(self.machine.pool.rotation()):

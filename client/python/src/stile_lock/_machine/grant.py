@@ -146,7 +146,7 @@ class Grant(Renewed):
     def leave(self, keep: Keep, now: float) -> None:
         """Renews the lease a last time and then lets it expire. A lock that has just been lost is released."""
         if not self.held:
-            self.release(self.delivery(), now)
+            self.give_back(now)
         self.renews, keep.last = False, True
         self._hold_until = NEVER  # the job has ended
         self.released = True  # so that a reconnect does not check it (SPEC.md 13.18)
@@ -182,6 +182,13 @@ class Grant(Renewed):
 
     def delivery(self) -> Delivery:
         return Delivery(self.machine, b"R", self.key, self.token, b"", self.conn)
+
+    def give_back(self, now: float) -> Delivery:
+        """Releases the lock without a caller that waits for the answer."""
+        delivery = self.delivery()
+        delivery.hurried = True
+        self.release(delivery, now)
+        return delivery
 
     def release(self, delivery: Delivery, now: float) -> None:
         """The renewal ends before the release is sent."""

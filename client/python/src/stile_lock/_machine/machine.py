@@ -70,7 +70,7 @@ class Machine(Effects):
         self.waiting_for_connection = Queue()
         self.deliveries: dict[Delivery, None] = {}
         self.releasing: dict[bytes, list[Request]] = {}  # the unanswered releases of each key, oldest first
-        self.hurried: dict[bytes, list[Delivery]] = {}  # the fast releases of each key that have not ended
+        self.hurried: dict[bytes, list[Delivery]] = {}  # the unended releases of each key that no caller awaits
         self.keeps: dict[Keep, None] = {}
         self._long_waits = LongWaits(self)
         self.shortened = ShortenedLeases()

@@ -14,13 +14,14 @@ from .._once import OnceResult
 from . import wire
 from .acquire import Acquire, InternalAcquire
 from .call import Pause
-from .delivery import Delivery
+from .delivery import DELIVER_FOR, RESEND, Delivery
 from .keep import Keep
 from .periods import CLOCKS_DIFFER, length_of, period_end
 from .query import Look
 from .record import Finish
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
+from .second_try import OWN_RELEASE
 
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 FAR_OFF = 30.0  # a record whose clock differs by more is reported
@@ -118,7 +119,8 @@ class OnceCall(Script):
     def _by_record(self, wait: float) -> Steps:
         ends = self._now + wait
         horizon = self._wall + (CLOCKS_DIFFER if isinstance(self._period, str) else wait)
-        refusals = 0
+        refusals = pauses = 0
+        releases = tuple(self.machine.hurried.get(self._key, ()))
         while not self.grants:
             over, look = self._now >= ends, Look(self.machine, self._key)
             yield look
@@ -132,7 +134,13 @@ class OnceCall(Script):
                 self._start = max(self._start, until)
                 yield from self._remove(look.holder, until)
             elif look.holder and over:
-                return
+                if not any(release.is_for(look.holder.token) for release in releases):
+                    return
+                # The client's own released lock does not make the key busy (SPEC.md 13.24).
+                pauses += 1
+                if pauses * RESEND > DELIVER_FOR:
+                    raise NotGranted(f"once {wire.show(self._key)}: {OWN_RELEASE}", unserved=True)
+                yield Pause(self.machine, RESEND, None)
             else:
                 try:
                     yield from self._acquire(min(ends - self._now, LOOK_EVERY))

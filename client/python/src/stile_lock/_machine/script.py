@@ -66,6 +66,6 @@ class Script(Call):
             self._current.give_up(StileError, "its caller has ended", now)
         while self.grants:
             grant = self.grants.pop()
-            grant.release(grant.delivery(), now)
+            grant.give_back(now)
         self._current = None
         self.end(error)

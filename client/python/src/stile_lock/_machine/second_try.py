@@ -1,4 +1,4 @@
-"""An acquire that has timed out while its client's own fast release was under way (SPEC.md 13.24)."""
+"""An acquire that has timed out during a release of its own client that no caller awaits (SPEC.md 13.24)."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from .conn import Request
 from .delivery import DELIVER_FOR, Delivery
 from .grant import Grant, GrantHost
 from .timers import Timer
+
+OWN_RELEASE = "no server has confirmed this client's own release of the key: try again later"
 
 
 class Trying(Protocol):
@@ -82,7 +84,7 @@ class SecondTry:
         self._stop_waiting()
         undelivered = any(isinstance(release.error, Undelivered) for release in self._releases)
         if pending or undelivered or (cancel and cancel.error):
-            text = f"{self._error}, and no server has confirmed this client's own release of the key: try again later"
+            text = f"{self._error}, and {OWN_RELEASE}"
             error = NotGranted(text, may_have_happened=self._error.may_have_happened, unserved=True)
             error.by, error.held_for, error.waiting = self._error.by, self._error.held_for, self._error.waiting
             self._finish(None, error, now)
