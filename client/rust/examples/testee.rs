@@ -102,6 +102,7 @@ impl Testee {
                     None => self.take(lock).release().await?,
                 }
             }
+            "release_token" => self.client().release(key, token(&request)).await?,
             "acquire_all" => {
                 let group = self.prepare_all(&request).await?;
                 self.groups.borrow_mut().insert(request["id"].clone(), group);
@@ -238,9 +239,8 @@ impl Testee {
     }
 
     async fn resume(&self, request: &Value) -> Result<Value> {
-        let token = request["token"].as_str().and_then(|token| token.parse().ok());
         let resume = self.prepare(request).auto_renew(request["renew"] == true);
-        let lock = resume.resume(token.expect("the suite sends a token")).await?;
+        let lock = resume.resume(token(request)).await?;
         Ok(self.register(&request["id"], lock))
     }
 
@@ -298,6 +298,11 @@ async fn dial(request: &Value) -> Result<Client> {
 fn millis(value: &Value) -> Option<Duration> {
     // A `Duration` has no sign. A negative number wraps, as it would in a careless caller.
     value.as_i64().filter(|&ms| ms != 0).map(|ms| Duration::from_millis(ms.cast_unsigned()))
+}
+
+fn token(request: &Value) -> u64 {
+    let token = request["token"].as_str().and_then(|token| token.parse().ok());
+    token.expect("the suite sends a token")
 }
 
 fn wait(request: &Value) -> Option<Duration> {

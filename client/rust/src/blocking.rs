@@ -86,6 +86,12 @@ impl Client {
         })
     }
 
+    /// The blocking form of [`crate::Client::release`]. A holder in another process goes on until it
+    /// hears of the loss.
+    pub fn release(&self, key: impl AsRef<str>, token: u64) -> Result<()> {
+        block_on(self.0.turns(), self.0.release(key, token))
+    }
+
     /// The blocking form of [`crate::Client::close`]. It also ends the waits of other threads.
     pub fn close(&self) {
         block_on(self.0.turns(), self.0.close());

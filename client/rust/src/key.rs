@@ -40,3 +40,7 @@ pub(crate) fn validate_key(key: &str) -> Result<()> {
          stile_lock::key_of makes one from any text",
     ))
 }
+
+pub(crate) fn validate_token(token: u64) -> Result<()> {
+    if token == 0 { Err(Error::invalid("no grant has the token 0")) } else { Ok(()) }
+}

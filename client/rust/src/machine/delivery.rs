@@ -8,6 +8,7 @@ use super::acquire::ReleaseEnd;
 use super::address::Address;
 use super::claim::{Claim, RELEASED};
 use super::conn::{ConnId, Position, Request};
+use super::order::Calls;
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
 use super::wire::{Command, Nonce, Profiles, Refusal, Reply};
@@ -93,7 +94,11 @@ impl Machine {
 
     /// Releases a grant of another client.
     pub fn release_token(&mut self, call: Id, key: &Arc<str>, token: u64) {
-        let delivery = Delivery::new(call, key, Command::Release { token }, None, Time::ZERO, self);
+        // On another connection it could overtake an earlier release of the same grant.
+        let earlier = self.order.keys.get(key).and_then(Calls::delivery);
+        let origin = earlier.and_then(|id| self.deliveries.get(&id)?.conn);
+        let delivery =
+            Delivery::new(call, key, Command::Release { token }, origin, Time::ZERO, self);
         self.start(delivery);
     }
 
@@ -221,7 +226,7 @@ impl Delivery {
         }
     }
 
-    fn plan_resend(&mut self, now: Time) {
+    pub fn plan_resend(&mut self, now: Time) {
         self.resend_at = now + if self.is_owed { RESEND_OWED_EVERY } else { RESEND_EVERY };
     }
 

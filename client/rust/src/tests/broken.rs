@@ -165,6 +165,8 @@ impl Scene {
                 loop {
                     client.acquire_all(&keys).await?.release().await?;
                     drop(client.acquire(&keys[0]).await?);
+                    let lock = client.acquire(&keys[0]).await?;
+                    client.release(lock.key(), lock.token()).await?;
                     _ = guard.is_held();
                     guard.keep(lease).await?;
                     client.acquire(&keys[1]).run(async |_| Result::<()>::Ok(())).await?;
@@ -197,6 +199,7 @@ impl Scene {
         assert_cause(later().lead(async |_| Result::<()>::Ok(())).await.unwrap_err());
         assert_cause(self.client.acquire_all(["a", "b"]).await.unwrap_err());
         assert_cause(self.client.holder("later").await.unwrap_err());
+        assert_cause(self.client.release("later", 1).await.unwrap_err());
         for guard in self.guards.drain(..) {
             assert!(!guard.is_held() && guard.expires().is_none() && !guard.lease().is_zero());
             assert_cause(guard.detach().unwrap_err());

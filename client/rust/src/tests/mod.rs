@@ -23,6 +23,7 @@ mod mistakes;
 mod once;
 mod order;
 mod own_release;
+mod release_token;
 mod resume;
 mod round_trips;
 mod scoped;

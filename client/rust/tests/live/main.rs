@@ -9,6 +9,7 @@ mod crowds;
 mod exit;
 mod fence;
 mod programs;
+mod release_token;
 mod runtimes;
 mod security;
 mod support;
