@@ -50,7 +50,6 @@ final class Hook {
   Hold granted(String key, Grant grant, long nanos) {
     var hold = new Hold(key, grant);
     emit(new StileEvent(Kind.WAIT, key, grant.token(), nanos, null, null));
-    grant.lost().thenAcceptAsync(hold::lost, background);
     return hold;
   }
 
@@ -71,9 +70,9 @@ final class Hook {
       this.grant = grant;
     }
 
-    private void lost(String message) {
+    void lost() {
       if (!ended.getAndSet(true)) {
-        tellLoss(new LeaseLostException(message, false));
+        tellLoss(grant.lossError(grant.lost().join()));
         tellEnd();
       }
     }
@@ -87,7 +86,7 @@ final class Hook {
       boolean held = grant.remaining(now) > 0;
       CompletableFuture<@Nullable Void> result = call.get();
       if (!held) {
-        tellLoss(new LeaseLostException(grant.lost().getNow(grant + " was lost"), false));
+        tellLoss(grant.lossError(grant.lost().getNow(grant + " was lost")));
       }
       tellEnd();
       result.whenComplete(

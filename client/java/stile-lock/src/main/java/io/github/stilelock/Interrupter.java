@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.machine.Failure;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
@@ -19,8 +20,20 @@ final class Interrupter implements AutoCloseable {
     INNERMOST.set(this);
   }
 
+  /** Only the first call has an effect. This allocates nothing. */
   void interrupt() {
-    requested = true;
+    lock.lock();
+    try {
+      if (!requested) {
+        requested = true;
+        interruptAgain();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void interruptAgain() {
     lock.lock();
     try {
       // Someone else's pending interrupt must survive the close.
@@ -37,18 +50,23 @@ final class Interrupter implements AutoCloseable {
   private void repeatEnclosingInterrupts() {
     for (Interrupter outer = enclosing; outer != null; outer = outer.enclosing) {
       if (outer.requested) {
-        outer.interrupt();
+        outer.interruptAgain();
       }
     }
   }
 
   /** Returns the exception if someone else caused it, and otherwise throws the loss. */
-  InterruptedException explain(InterruptedException e, CompletableFuture<String> loss) {
+  InterruptedException explain(
+      InterruptedException e, CompletableFuture<String> loss, Failure failure) {
     if (!fired) {
       return e;
     }
-    var lost = new LeaseLostException(loss.join(), false);
-    lost.initCause(e);
+    var lost = failure.chain(new LeaseLostException(loss.join(), false));
+    if (lost.getCause() == null) {
+      lost.initCause(e);
+    } else {
+      lost.addSuppressed(e);
+    }
     throw lost;
   }
 

@@ -78,8 +78,12 @@ public final class LockGroup implements AutoCloseable {
     if (!locks.isEmpty()
         && !locks.values().iterator().next().awaitClose(confirmation)
         && lost.isDone()) {
-      throw new LeaseLostException(lost.join(), false);
+      throw loss();
     }
+  }
+
+  private LeaseLostException loss() {
+    return driver.failure().chain(new LeaseLostException(lost.join(), false));
   }
 
   private CompletableFuture<@Nullable Void> closeAsync() {
@@ -89,7 +93,7 @@ public final class LockGroup implements AutoCloseable {
         .thenAccept(
             confirmed -> {
               if (!confirmed && lost.isDone()) {
-                throw new LeaseLostException(lost.join(), false);
+                throw loss();
               }
             });
   }
@@ -124,7 +128,7 @@ public final class LockGroup implements AutoCloseable {
     try (var end = new BlockEnd(this::close);
         interrupter) {
       locks.values().forEach(StileLock::checkHeldBeforeWork);
-      onLost(interrupter::interrupt);
+      locks.values().forEach(lock -> lock.interruptAtLoss(interrupter));
       T value = work.call(this);
       if (!AsyncBlock.isUnfinished(value)) {
         return value;
@@ -133,7 +137,7 @@ public final class LockGroup implements AutoCloseable {
       locks.values().forEach(StileLock::blockReturnedFuture);
       return AsyncBlock.closeAfter(value, driver, this::closeAsync);
     } catch (InterruptedException e) {
-      throw interrupter.explain(e, lost);
+      throw interrupter.explain(e, lost, driver.failure());
     }
   }
 

@@ -133,7 +133,7 @@ public final class LockView implements Lock {
           "this thread holds \"" + key + "\" with another share: unlock it first");
     }
     if (!hold.lock().isHeld()) {
-      throw new LeaseLostException(hold.lock() + " was lost: unlock it first", false);
+      throw hold.lock().lossError(hold.lock() + " was lost: unlock it first");
     }
     holds.get().put(key, hold.plus(1));
     return true;

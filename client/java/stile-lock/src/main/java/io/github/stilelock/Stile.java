@@ -25,8 +25,6 @@ import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
 import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
@@ -49,6 +47,10 @@ import org.jspecify.annotations.Nullable;
  * <p>Locks are fair and <b>not reentrant</b>: a holder that acquires its key again waits for
  * itself. Only {@link #asLock} is reentrant.
  *
+ * <p>If an error such as an {@link OutOfMemoryError} hits the client's own work, the client has
+ * <em>failed</em> for good. All its locks are lost at once, and all calls throw an exception with
+ * that error as its cause (SPEC.md 13.34). {@link #newClient} creates a client that works.
+ *
  * <p>Copies of a process must not share a client: create a {@linkplain #newClient new one} after
  * restoring a snapshot, as with CRaC or SnapStart (SPEC.md 9.8).
  */
@@ -59,9 +61,9 @@ public final class Stile implements AutoCloseable {
   private final @Nullable Hook hook;
   private final Driver driver;
   private final LazyResults lazyResults;
-  private final CountDownLatch closed = new CountDownLatch(1);
   private final ThreadLocal<Map<String, LockView.Hold>> holds =
       ThreadLocal.withInitial(HashMap::new);
+  private volatile boolean closed;
 
   Stile(Setup setup) {
     this.setup = setup;
@@ -537,6 +539,7 @@ public final class Stile implements AutoCloseable {
    * @throws UnsupportedException if the servers cannot grant the requested share, or a single
    *     server has no values. The call waits for a cluster that has no values yet.
    * @throws ForbiddenException if the client's account may not hold the key
+   * @throws ClientClosedException if the client has failed; its cause tells why
    */
   public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
       throws InterruptedException {
@@ -546,11 +549,14 @@ public final class Stile implements AutoCloseable {
     var backoff = new LeaderBackoff();
     long pause = 0;
     boolean warnedOfValues = false;
-    while (!closed.await(pause, TimeUnit.MILLISECONDS)) {
+    while (!driver.awaitEnd(Duration.ofMillis(pause)) || !closed) {
       try {
         pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), work));
       } catch (ClientClosedException e) {
-        return;
+        if (closed) {
+          return;
+        }
+        throw e;
       } catch (UnsupportedException | ForbiddenException e) {
         if (!NoValuesYet.isCauseOf(e)) {
           throw e;
@@ -645,8 +651,7 @@ public final class Stile implements AutoCloseable {
       throws E, InterruptedException {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
-    Once once =
-        driver.once(options.blockTerms(key), every.period, new RealTime(closed, driver.log()));
+    Once once = driver.once(options.blockTerms(key), every.period, new RealTime(driver));
     long start = startOfWait();
     OnceResult notHere;
     try {
@@ -669,7 +674,7 @@ public final class Stile implements AutoCloseable {
   }
 
   void pause(Duration duration) throws InterruptedException {
-    new RealTime(closed, driver.log()).sleep(duration);
+    new RealTime(driver).sleep(duration);
   }
 
   /**
@@ -783,7 +788,7 @@ public final class Stile implements AutoCloseable {
     try {
       Futures.get(CompletableFuture.anyOf(call.result(), lost));
       if (lost.isDone()) {
-        throw new LeaseLostException(lost.join(), false);
+        throw driver.failure().chain(new LeaseLostException(lost.join(), false));
       }
       return call.result().join();
     } catch (InterruptedException | LeaseLostException e) {
@@ -837,7 +842,7 @@ public final class Stile implements AutoCloseable {
 
   /** Returns whether {@link #close} was called. */
   public boolean isClosed() {
-    return closed.getCount() == 0;
+    return closed;
   }
 
   /**
@@ -858,7 +863,7 @@ public final class Stile implements AutoCloseable {
    */
   @Override
   public void close() {
-    closed.countDown();
+    closed = true;
     driver.close();
   }
 }

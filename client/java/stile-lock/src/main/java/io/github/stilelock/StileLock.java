@@ -11,6 +11,7 @@ import io.github.stilelock.internal.machine.Once;
 import io.github.stilelock.internal.machine.Wire;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
@@ -26,9 +27,9 @@ import org.jspecify.annotations.Nullable;
  * lease run out.
  *
  * <p>A lock is <em>lost</em> when its lease ends without a renewal, the server no longer knows it,
- * its {@linkplain LockOptions#withMaxHold maxHold} has passed, or the client is closed. A lost lock
- * stays lost (SPEC.md 13.11). Close it all the same when its work has stopped, because the server
- * may still hold the key. That also works after the client was closed.
+ * its {@linkplain LockOptions#withMaxHold maxHold} has passed, or the client is closed or has
+ * failed. A lost lock stays lost (SPEC.md 13.11). Close it all the same when its work has stopped,
+ * because the server may still hold the key. That also works after the client was closed.
  */
 public final class StileLock implements AutoCloseable {
   private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(1);
@@ -56,6 +57,14 @@ public final class StileLock implements AutoCloseable {
 
   void reportTo(Hook hook, long waitedNanos) {
     hold = hook.granted(key, grant, waitedNanos);
+    listen(hook.background, hold::lost, /* mayRunAnywhere= */ false);
+  }
+
+  private void listen(Executor executor, Runnable action, boolean mayRunAnywhere) {
+    handle.listen(executor, action, mayRunAnywhere);
+    if (lost().isDone()) {
+      handle.tellLoss();
+    }
   }
 
   /** Follows {@link #reportTo}, so that a blocked log holds up no event: SPEC.md 13.34. */
@@ -126,18 +135,23 @@ public final class StileLock implements AutoCloseable {
   public void onLost(Runnable action) {
     requireNonNull(action, "action");
     Log log = driver.log(); // The callback must not keep this object reachable.
-    grant
-        .lost()
-        .thenAcceptAsync(
-            loss -> {
-              try {
-                action.run();
-              } catch (RuntimeException | Error e) {
-                log.warnLater(
-                    "an onLost action failed", "an onLost action failed after " + loss, e);
-              }
-            },
-            driver.workers());
+    CompletableFuture<String> loss = lost();
+    Runnable logged =
+        () -> {
+          try {
+            action.run();
+          } catch (RuntimeException | Error e) {
+            String message = "an onLost action failed after " + loss.getNow("the loss of its lock");
+            log.warnLater("an onLost action failed", message, e);
+          }
+        };
+    listen(driver.workers(), logged, /* mayRunAnywhere= */ true);
+  }
+
+  void interruptAtLoss(Interrupter interrupter) {
+    Runnable interrupt = interrupter::interrupt;
+    handle.interruptWith(interrupt);
+    onLost(interrupt);
   }
 
   /**
@@ -272,7 +286,12 @@ public final class StileLock implements AutoCloseable {
   }
 
   private LeaseLostException loss() {
-    return new LeaseLostException(lost().getNow(grant.lossMessage(driver.now())), false);
+    return grant.lossError(lost().getNow(grant.lossMessage(driver.now())));
+  }
+
+  /** Returns an error with this message, unless the client has failed and has more to say. */
+  LeaseLostException lossError(String message) {
+    return driver.failure().hasHappened() ? loss() : new LeaseLostException(message, false);
   }
 
   private void stopWaitingFor(CompletableFuture<@Nullable Void> confirmation) {
@@ -341,7 +360,7 @@ public final class StileLock implements AutoCloseable {
 
   void checkHeldBeforeWork() {
     if (!isHeld()) {
-      throw new LeaseLostException(grant + " was lost before the work began", false);
+      throw lossError(grant + " was lost before the work began");
     }
   }
 
@@ -375,7 +394,7 @@ public final class StileLock implements AutoCloseable {
     try (var end = new BlockEnd(this::close);
         interrupter) {
       checkHeldBeforeWork();
-      onLost(interrupter::interrupt);
+      interruptAtLoss(interrupter);
       T value = work.call(this);
       if (!AsyncBlock.isUnfinished(value) || released.get()) {
         return value;
@@ -391,7 +410,7 @@ public final class StileLock implements AutoCloseable {
       }
       return result;
     } catch (InterruptedException e) {
-      throw interrupter.explain(e, lost());
+      throw interrupter.explain(e, lost(), driver.failure());
     }
   }
 

@@ -5,7 +5,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.Stile;
+import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.testing.TestServer;
+import java.lang.reflect.Field;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ScheduledFuture;
@@ -63,6 +65,25 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     getLockProvider().lock(task).orElseThrow().unlock();
     await().until(() -> getLockProvider().lock(lockConfig("job")).isPresent());
     assertThat(ClockProvider.now()).isAfterOrEqualTo(task.getLockAtLeastUntil());
+  }
+
+  @Test
+  void failedClientSkipsNoTaskAndLeavesItsKeysToTheirLeases() throws Exception {
+    var task = lockConfig("job", Duration.ofHours(1), Duration.ZERO);
+    SimpleLock lock = getLockProvider().lock(task).orElseThrow();
+    var cause = new IllegalStateException("broken");
+    Field driver = Stile.class.getDeclaredField("driver");
+    driver.setAccessible(true);
+    ((Driver) driver.get(client))
+        .execute(
+            now -> {
+              throw cause;
+            });
+    assertThatThrownBy(() -> getLockProvider().lock(lockConfig("other")))
+        .isInstanceOf(LockException.class)
+        .hasRootCause(cause);
+    assertThat(lock.extend(Duration.ofHours(1), Duration.ZERO)).isEmpty();
+    assertLocked("job");
   }
 
   @Test

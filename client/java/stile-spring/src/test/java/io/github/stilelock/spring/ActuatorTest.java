@@ -91,6 +91,16 @@ class ActuatorTest {
   }
 
   @Test
+  void failedClientIsDownAndSaysWhy(TestServer server) {
+    runner(server)
+        .run(
+            context -> {
+              Faults.breakClient(context.getBean(Stile.class), new IllegalStateException("broken"));
+              assertThat(health(context)).startsWith("DOWN").contains("has failed", "broken");
+            });
+  }
+
+  @Test
   void accountWithoutARightToTheKeyIsHealthy(@TempDir Path directory) throws Exception {
     Path secret = Files.writeString(directory.resolve("secret"), "open-sesame-open-sesame");
     Path accounts =

@@ -93,6 +93,23 @@ class StileLockRegistryTest {
   }
 
   @Test
+  void leaderStepsDownWhenItsClientFails() {
+    var options = LockOptions.defaults().withLease(Duration.ofHours(1));
+    var initiator = new LockRegistryLeaderInitiator(new StileLockRegistry(client, "", options));
+    try {
+      initiator.setHeartBeatMillis(50);
+      initiator.start();
+      await().until(() -> initiator.getContext().isLeader());
+      var cause = new IllegalStateException("broken");
+      Faults.breakClient(client, cause);
+      await().until(() -> !initiator.getContext().isLeader());
+      assertThatThrownBy(registry.obtain("door")::lock).hasCause(cause);
+    } finally {
+      initiator.destroy();
+    }
+  }
+
+  @Test
   void compatibleLocksHaveSpringsExceptions() throws Exception {
     var compatible = new CompatibleLockRegistry(client);
     CompatibleLock lock = compatible.obtain("door");

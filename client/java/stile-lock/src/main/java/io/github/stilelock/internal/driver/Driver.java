@@ -7,6 +7,7 @@ import io.github.stilelock.internal.machine.Acquire;
 import io.github.stilelock.internal.machine.Claim;
 import io.github.stilelock.internal.machine.Delivery;
 import io.github.stilelock.internal.machine.Effects;
+import io.github.stilelock.internal.machine.Failure;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Keep;
 import io.github.stilelock.internal.machine.Machine;
@@ -32,14 +33,15 @@ import java.util.List;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
 import java.util.function.ObjLongConsumer;
+import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -50,22 +52,16 @@ import org.jspecify.annotations.Nullable;
  * thread behind it. The futures returned here complete on the I/O thread, and must not reach users.
  */
 public final class Driver {
-  private static final int IDLE_THREAD_SECONDS = 5;
   private static final long CLOSE_WITHIN = SECOND;
   private static final int MAX_BATCH = 1024;
 
   private final long origin = System.nanoTime();
   private final ConcurrentLinkedQueue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
   private final CompletableFuture<@Nullable Void> closingEnded = new CompletableFuture<>();
-  private final ExecutorService workers =
-      new ThreadPoolExecutor(
-          0,
-          Integer.MAX_VALUE,
-          IDLE_THREAD_SECONDS,
-          TimeUnit.SECONDS,
-          new SynchronousQueue<>(),
-          task -> daemon("stile-worker", task),
-          (task, closedPool) -> task.run());
+  private final CountDownLatch ended = new CountDownLatch(1);
+  private final Failure failure;
+  private final Workers workers;
+  private final Breakdown breakdown;
   private final Log log;
   private final List<Queue> queues;
   private final Thread exitHook;
@@ -78,6 +74,7 @@ public final class Driver {
   // The lock guards the fields below it.
   private final ReentrantLock lock = new ReentrantLock();
   private final Machine machine;
+  private final Completions completions;
   private final Sockets sockets;
   private final @Nullable Lifelines lifelines;
 
@@ -91,6 +88,10 @@ public final class Driver {
     this.sockets = new Sockets(this, dialer, selector);
     String prefix = settings.isTied() ? randomTie() : randomNoncePrefix();
     this.machine = new Machine(settings, prefix, new Random(), now());
+    this.failure = machine.failure;
+    this.completions = new Completions(machine.effects.completions);
+    this.workers = new Workers(failure);
+    this.breakdown = new Breakdown(this, failure, workers);
     this.lifelines =
         settings.isTied() ? new Lifelines(this, machine, dialer, selector, prefix) : null;
     if (lifelines != null) {
@@ -160,12 +161,33 @@ public final class Driver {
     return workers;
   }
 
+  /** Runs a step of a dial. The machine waits for its outcome, so it can't go on without one. */
+  Future<?> submit(Runnable step) {
+    return workers.submit(
+        () -> {
+          try {
+            step.run();
+          } catch (Throwable e) {
+            fail(e);
+          }
+        });
+  }
+
+  public Failure failure() {
+    return failure;
+  }
+
+  /** Waits until the client is closed or has failed, and returns false if the time ends first. */
+  public boolean awaitEnd(Duration timeout) throws InterruptedException {
+    return ended.await(timeout.toNanos(), TimeUnit.NANOSECONDS);
+  }
+
   public Log log() {
     return log;
   }
 
   public boolean isConnected() {
-    return connected && !stopped;
+    return connected && !stopped && !failure.hasHappened();
   }
 
   /** Returns how long a call looks for an active server. */
@@ -282,13 +304,17 @@ public final class Driver {
    * until no lock is outstanding: SPEC.md 13.31.
    */
   public void close() {
-    execute(
-        now -> {
-          machine.close(now);
-          machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
-        });
+    ended.countDown();
+    execute(this::startClosing);
     closingEnded.join();
     awaitQueues(queues);
+  }
+
+  private void startClosing(long now) {
+    if (!failure.hasHappened()) {
+      machine.close(now);
+      machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
+    }
   }
 
   /** The log comes last, because a hook that throws adds lines and counts to it. */
@@ -310,21 +336,37 @@ public final class Driver {
    */
   public void execute(LongConsumer command) {
     commands.add(command);
-    if (stopped) {
-      lock.lock();
-    } else if (!idle || !lock.tryLock()) {
-      selector.wakeup();
-      return;
-    }
+    boolean wasStopped = stopped;
     try {
+      // A StackOverflowError can come with the lock taken, so the lock is taken inside the try.
+      if (wasStopped) {
+        lock.lock();
+      } else if (!idle || !lock.tryLock()) {
+        selector.wakeup();
+        return;
+      }
       boolean dueSooner = step();
       // The command may have ended the last lock of a closed client.
       if (dueSooner || machine.isClosed()) {
         selector.wakeup();
       }
-    } finally {
       unlockAndComplete();
+    } catch (Throwable e) {
+      fail(e);
+      if (wasStopped) {
+        throw e; // The I/O thread may have ended, and then nobody else would end the call.
+      }
     }
+  }
+
+  /** Has the I/O thread run the {@link Breakdown}. This allocates nothing. */
+  private void fail(Throwable error) {
+    // The next thread that gets the lock must know that a step may be half done.
+    failure.set(error);
+    if (lock.isHeldByCurrentThread()) {
+      lock.unlock();
+    }
+    selector.wakeup();
   }
 
   private void run() {
@@ -333,36 +375,42 @@ public final class Driver {
         Thread.interrupted(); // A stray interrupt would make every select return at once.
         selector.select(Math.max(1, Wire.ceilMillis(wakeAt - now())));
       }
-    } catch (IOException | RuntimeException e) {
-      log.add(Level.ERROR, "the I/O thread failed: the client is closed", e);
-    } finally {
-      terminate();
+      if (!failure.hasHappened()) {
+        terminate();
+      }
+    } catch (Throwable e) {
+      fail(e);
+    }
+    if (failure.hasHappened()) {
+      breakdown.run();
     }
   }
 
-  /** Does everything that is due, and returns whether to go on. */
+  /**
+   * Does everything that is due, and returns whether to go on. If it throws, it may keep the lock.
+   */
   private boolean turn() throws IOException {
     lock.lock();
-    try {
-      sockets.serveSelected();
-      if (now() >= wakeAt) {
-        // Read first: after a pause of the JVM, a server that has answered must not look silent.
-        selector.selectNow();
-        sockets.serveSelected();
-        machine.timers.run(now());
-        wakeAt = NEVER;
-      }
-      step();
-      if (machine.isDrained()) {
-        return false;
-      }
-      if (machine.isClosed()) {
-        windDown();
-      }
-      return true;
-    } finally {
-      unlockAndComplete();
+    if (failure.hasHappened()) {
+      lock.unlock();
+      return false;
     }
+    sockets.serveSelected();
+    if (now() >= wakeAt) {
+      // Read first: after a pause of the JVM, a server that has answered must not look silent.
+      selector.selectNow();
+      sockets.serveSelected();
+      machine.timers.run(now());
+      wakeAt = NEVER;
+    }
+    step();
+    boolean isDrained = machine.isDrained();
+    if (!isDrained && machine.isClosed()) {
+      windDown();
+    }
+    unlockAndComplete();
+    // The selectNow above may have used up the wakeup of a thread that has failed.
+    return !isDrained && !failure.hasHappened();
   }
 
   private void windDown() {
@@ -376,9 +424,15 @@ public final class Driver {
 
   /** Runs the commands and carries out their effects. Returns whether a timer is due sooner now. */
   private boolean step() {
+    if (failure.hasHappened()) {
+      refuseCommands();
+      return false;
+    }
     // The bound keeps a flood of commands from starving reads and renewals.
     for (int i = 0; (i < MAX_BATCH || stopped) && !commands.isEmpty(); i++) {
-      commands.remove().accept(now());
+      // A command that throws stays, so that refuseCommands can end its call.
+      commands.element().accept(now());
+      commands.remove();
     }
     if (stopped) {
       machine.stop(now());
@@ -406,19 +460,77 @@ public final class Driver {
 
   /** Wakes callers only after the unlock, so that their next call finds the lock free. */
   private void unlockAndComplete() {
-    List<Runnable> completions;
+    @Nullable Runnable[] batch = completions.take();
+    lock.unlock();
+    Completions.run(batch);
+  }
+
+  /** A machine that has failed sends nothing, and its commands only end their calls. */
+  private void refuseCommands() {
+    if (!stopped) {
+      return; // The holders are told first.
+    }
+    while (!commands.isEmpty()) {
+      try {
+        commands.element().accept(now());
+      } catch (VirtualMachineError mayPass) {
+        throw mayPass;
+      } catch (RuntimeException | Error ignored) {
+        // The command has met the half-done step, and would fail again.
+      }
+      commands.remove();
+    }
+    failure.failCalls();
+  }
+
+  /** This is the first step of the {@link Breakdown}. It allocates nothing. */
+  void stopAndListLocks(Predicate<Runnable> listIfLoss) {
+    lock.lock();
     try {
-      completions = List.copyOf(machine.effects.completions);
-      machine.effects.completions.clear();
+      failure.listHeldLocks();
+      stopped = true;
+      completions.handOver(listIfLoss);
     } finally {
       lock.unlock();
     }
-    completions.forEach(Runnable::run);
+  }
+
+  void endWaits() {
+    ended.countDown();
+    closingEnded.complete(null);
+    machine.started.complete(null);
+  }
+
+  void failCalls() {
+    List<@Nullable Runnable[]> batches;
+    lock.lock();
+    try {
+      refuseCommands();
+      completions.take();
+      batches = completions.unfinished();
+    } finally {
+      lock.unlock();
+    }
+    batches.forEach(Completions::run);
+  }
+
+  /** Resets the lifelines too, so that each key stays held until its lease ends. */
+  void disconnect() {
+    lock.lock();
+    try {
+      if (lifelines != null) {
+        lifelines.close();
+      }
+      sockets.reset();
+      closeSelector();
+    } finally {
+      lock.unlock();
+    }
   }
 
   private void terminate() {
     stopped = true;
-    try (selector) {
+    try {
       execute(
           now -> {
             if (lifelines != null) {
@@ -426,15 +538,26 @@ public final class Driver {
             }
             sockets.close();
           });
+      closeSelector();
+    } finally {
+      endThreads();
+    }
+  }
+
+  private void closeSelector() {
+    try {
+      selector.close();
     } catch (IOException e) {
       log.add(Level.DEBUG, "cannot close the selector", e);
-    } finally {
-      workers.shutdown();
-      closingEnded.complete(null);
-      log.logCounts(NEVER);
-      // The exit still waits for the last lines of a client that has outlived its close.
-      log.queue.last.thenRun(() -> changeExitHook(Runtime.getRuntime()::removeShutdownHook));
-      queues.forEach(Queue::stop);
     }
+  }
+
+  void endThreads() {
+    workers.shutdown();
+    closingEnded.complete(null);
+    log.logCounts(NEVER);
+    // The exit still waits for the last lines of a client that has outlived its close.
+    log.queue.last.thenRun(() -> changeExitHook(Runtime.getRuntime()::removeShutdownHook));
+    queues.forEach(Queue::stop);
   }
 }

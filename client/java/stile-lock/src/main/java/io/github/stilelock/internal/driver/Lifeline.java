@@ -101,7 +101,7 @@ final class Lifeline {
   private <T> void onWorker(Callable<T> step, ObjLongConsumer<T> next) {
     state = State.OPENING;
     long resetsBefore = resets;
-    dial = all.driver.workers().submit(() -> runStep(step, next, resetsBefore));
+    dial = all.driver.submit(() -> runStep(step, next, resetsBefore));
   }
 
   private <T> void runStep(Callable<T> step, ObjLongConsumer<T> next, long resetsBefore) {

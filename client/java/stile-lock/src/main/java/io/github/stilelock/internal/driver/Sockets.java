@@ -41,7 +41,7 @@ final class Sockets {
     while (!machine.effects.dials.isEmpty()) {
       Conn connection = machine.effects.dials.remove();
       Target target = connection.target;
-      dials.put(connection, driver.workers().submit(() -> dial(connection, target)));
+      dials.put(connection, driver.submit(() -> dial(connection, target)));
     }
   }
 
@@ -142,6 +142,13 @@ final class Sockets {
     dialer.close();
     transports.values().forEach(Transport::close);
     transports.clear();
+  }
+
+  /** Like {@link #close}, but sends nothing more, since an error may have left half a request. */
+  void reset() {
+    transports.values().forEach(Transport::reset);
+    transports.clear();
+    close();
   }
 
   private static String describe(Throwable e) {

@@ -58,8 +58,14 @@ class Transport {
 
   /** Closes without delivering what is left in the send buffer: SPEC.md 11.3. */
   final void reset() {
-    try (channel) {
+    // After an Error the channel stays open, because an orderly close of a lifeline frees its keys.
+    try {
       channel.setOption(StandardSocketOptions.SO_LINGER, 0);
+    } catch (IOException ignored) {
+      // The connection is gone already.
+    }
+    try {
+      channel.close();
     } catch (IOException ignored) {
       // The connection is gone already.
     }

@@ -5,7 +5,12 @@
  * <ul>
  *   <li>{@code Driver}: the I/O thread, the way into the machine, and closing (13.31)
  *   <li>{@code Futures}: the wait of a caller
- *   <li>{@code Handle}: notices a lock that the program can't close any more
+ *   <li>{@code Completions}: the results of a step, until they have reached their callers
+ *   <li>{@code Breakdown}: tells all holders and calls that the client has failed (13.34)
+ *   <li>{@code Workers}: the threads for work that may block
+ *   <li>{@code Handle}: tells the program of a loss, and notices a lock that it can't close any
+ *       more
+ *   <li>{@code Listener}: one action for a loss
  *   <li>{@code RealTime}: the wall clock and the sleeps of a job that runs once per period (13.23)
  *   <li>{@code Sockets}: the sockets behind the machine's connections
  *   <li>{@code Dialer}: the secret, DNS, TCP and TLS before a hello (13.2)

@@ -27,7 +27,11 @@ public abstract class Call<T extends @Nullable Object> implements Pending.Owner 
   }
 
   void clientClosed(long now) {
-    fail(new ClientClosedException(this + ": the client is closed", true));
+    fail(closedError());
+  }
+
+  ClientClosedException closedError() {
+    return machine.failure.closedError(toString(), true);
   }
 
   final boolean isDone() {
@@ -44,11 +48,12 @@ public abstract class Call<T extends @Nullable Object> implements Pending.Owner 
 
   private void end(Runnable completion) {
     if (!done) {
+      // The completion comes first, so that an error in the rest can't leave the caller waiting.
+      machine.effects.completions.add(completion);
       done = true;
       stopTimers();
       stopWaiting();
       machine.calls.remove(this);
-      machine.effects.completions.add(completion);
     }
   }
 

@@ -2,6 +2,8 @@ package io.github.stilelock.internal.machine;
 
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Queue;
 import org.jspecify.annotations.Nullable;
 
@@ -13,6 +15,8 @@ public final class Effects {
   public final Queue<Conn> dials = new ArrayDeque<>();
   public final Queue<Conn> writes = new ArrayDeque<>();
   public final Queue<Conn> resets = new ArrayDeque<>();
-  public final Queue<Runnable> completions = new ArrayDeque<>();
   public final Queue<LogEntry> logs = new ArrayDeque<>();
+
+  /** This is a list, because an ArrayDeque loses all its elements if it has no memory to grow. */
+  public final List<Runnable> completions = new ArrayList<>();
 }

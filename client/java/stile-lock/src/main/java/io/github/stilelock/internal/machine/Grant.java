@@ -76,6 +76,11 @@ public final class Grant {
   private boolean ended;
   boolean released;
 
+  /** The list in which a {@link Failure} keeps its locks. */
+  boolean isListed;
+
+  @Nullable Grant nextListed;
+
   /** The shortest lease among unanswered keeps. A server may read one after a newer keep. */
   private long leaseCapMillis = Long.MAX_VALUE;
 
@@ -100,7 +105,8 @@ public final class Grant {
 
   /** Returns what is left of the lease, or 0 if the lock is released or lost. */
   public long remaining(long now) {
-    long own = endReason == null && now < holdEnd ? Math.max(0, leaseEnd - now) : 0;
+    boolean stands = endReason == null && now < holdEnd && !machine.failure.hasHappened();
+    long own = stands ? Math.max(0, leaseEnd - now) : 0;
     return claim == null ? own : Math.min(own, claim.remaining(now));
   }
 
@@ -166,11 +172,36 @@ public final class Grant {
 
   /** Says why the lock is lost. The caller's thread may notice that before the client's does. */
   public String lossMessage(long now) {
-    String reason = endReason;
+    String reason = reasonOfEnd();
     if (reason == null && now < holdEnd) {
       reason = "was lost: " + withLength(RAN_OUT);
     }
     return this + " " + (reason == null ? "was lost" : reason);
+  }
+
+  private @Nullable String reasonOfEnd() {
+    boolean endedByFailure = !lossAnnounced && machine.failure.hasHappened();
+    return endedByFailure ? "was lost: " + machine.failure.reason() : endReason;
+  }
+
+  /** Tells the holder of the loss. This runs outside a step, and again after an error. */
+  public void tellLoss() {
+    if (!lost.isDone()) {
+      lost.complete(this + " " + reasonOfEnd());
+    }
+    Renewal.Holder toTell = holder;
+    if (toTell != null) {
+      toTell.tellLoss();
+    }
+  }
+
+  public Renewal.@Nullable Holder holder() {
+    return holder;
+  }
+
+  /** Whether so little of the count is left that a leader should stop. It allocates nothing. */
+  public boolean isAboutToEnd(long now) {
+    return leaseEnd - now < leaderNotice(leaseMillis * MILLISECOND);
   }
 
   /** The length shows a wrong unit: SPEC.md 13.33. */
@@ -315,10 +346,10 @@ public final class Grant {
 
   private void announceLoss(String reason) {
     if (endReason == null) {
-      String message = this + " was lost: " + reason;
+      String end = "was lost: " + reason;
       lossAnnounced = true;
-      endReason = "was lost: " + reason;
-      machine.effects.completions.add(() -> lost.complete(message));
+      endReason = end;
+      machine.effects.completions.add(new Loss(this));
       if (onClaimLoss != null) {
         onClaimLoss.run();
       }
@@ -331,7 +362,7 @@ public final class Grant {
     }
     ended = true;
     queueWarning();
-    if (endReason == null) {
+    if (endReason == null && !machine.failure.hasHappened()) {
       endReason = "was released";
     }
     machine.grantEnded(token);
@@ -345,11 +376,21 @@ public final class Grant {
     }
   }
 
+  /** Returns the error for a loss that a caller has noticed itself. */
+  public LeaseLostException lossError(String message) {
+    return machine.failure.chain(new LeaseLostException(message, false));
+  }
+
   LeaseLostException notHeld(boolean mayHaveHappened) {
-    return new LeaseLostException(this + " " + endReason, mayHaveHappened);
+    var error = new LeaseLostException(this + " " + reasonOfEnd(), mayHaveHappened);
+    return machine.failure.chain(error);
   }
 
   public void keep(Keep keep, long now) {
+    if (machine.failure.hasHappened()) {
+      keep.fail(notHeld(false));
+      return;
+    }
     if (keep.purpose == Keep.Purpose.FINAL && keep.record.isEmpty()) {
       machine.exitListener.untie(terms.key(), token, now);
     }
@@ -465,7 +506,7 @@ public final class Grant {
   }
 
   boolean isHeld(long now) {
-    return checkLease(now) && endReason == null;
+    return !machine.failure.hasHappened() && checkLease(now) && endReason == null;
   }
 
   /** Sends the final keep of a job. A loss has asked the job to stop, so it may be half done. */

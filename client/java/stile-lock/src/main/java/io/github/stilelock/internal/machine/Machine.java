@@ -29,6 +29,7 @@ public final class Machine {
   /** Completes when a server is connected, every address was dialled once, or time is up. */
   public final CompletableFuture<@Nullable Void> started = new CompletableFuture<>();
 
+  public final Failure failure = new Failure(this);
   public final Timers timers = new Timers();
   final LongWait longWaits = new LongWait(this);
   final Shortened shortened = new Shortened();
@@ -38,6 +39,9 @@ public final class Machine {
 
   public final Set<Call<?>> calls = new LinkedHashSet<>();
   final Set<Call<?>> awaitingConnection = new LinkedHashSet<>();
+
+  /** The calls for several keys whose tries are under way. */
+  final Set<Several> batches = new HashSet<>();
 
   /** The acquires that wait, by key. */
   final Map<String, Order> lines = new HashMap<>();
@@ -151,8 +155,9 @@ public final class Machine {
     }
   }
 
+  /** Whether the machine takes no more calls, because it was closed or has failed. */
   public boolean isClosed() {
-    return closed;
+    return closed || failure.hasHappened();
   }
 
   /** Ends all calls but releases and cancels, and reports all locks as lost: SPEC.md 13.31. */

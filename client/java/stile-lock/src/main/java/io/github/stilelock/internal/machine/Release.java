@@ -44,6 +44,10 @@ public final class Release {
    * for the answer only after the close, because the process is then about to exit: SPEC.md 13.31.
    */
   static void afterLoss(Grant grant, Call<?> call, long now) {
+    if (grant.machine.failure.hasHappened()) {
+      call.fail(grant.notHeld(false));
+      return;
+    }
     Delivery release = inBackground(grant, now);
     LeaseLostException loss = grant.notHeld(false);
     if (release != null && grant.machine.isClosed() && now < grant.leaseEnd) {

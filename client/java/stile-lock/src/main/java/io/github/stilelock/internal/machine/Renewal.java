@@ -23,6 +23,9 @@ public final class Renewal {
 
     /** Whether a thread holds the lock through a view. */
     boolean isThread();
+
+    /** Tells the program of the loss. This runs outside a step, and again after an error. */
+    void tellLoss();
   }
 
   private Renewal() {}

@@ -88,7 +88,12 @@ public abstract class Seeker<T> extends Call<T> {
 
   @Override
   final void clientClosed(long now) {
-    giveUp(new ClientClosedException(this + ": the client is closed", mayHaveHappened()), now);
+    giveUp(closedError(), now);
+  }
+
+  @Override
+  final ClientClosedException closedError() {
+    return machine.failure.closedError(toString(), mayHaveHappened());
   }
 
   @Override

@@ -41,6 +41,7 @@ public final class Several {
   }
 
   public void start(long now) {
+    machine.batches.add(this);
     Conn connection = choose();
     if (connection == null) {
       tries.clear();
@@ -124,12 +125,14 @@ public final class Several {
       tries.get(granted).leaveBatch(now);
     }
     machine.effects.completions.add(() -> result.complete(standing));
+    machine.batches.remove(this);
   }
 
   /** The caller has not taken the result, and wants none of the keys. */
   public void abandon(long now) {
     done = true;
     timer.stop();
+    machine.batches.remove(this);
     tries.forEach(acquire -> acquire.abandon(now));
   }
 }

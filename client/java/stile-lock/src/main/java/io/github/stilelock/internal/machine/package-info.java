@@ -10,6 +10,7 @@
  *   <li>{@code Machine}: the state, closing, and the outstanding locks (13.31)
  *   <li>{@code Call}: the wait of a caller, and its result
  *   <li>{@code Effects}: the work for the driver
+ *   <li>{@code Failure}: the error that has ended the client, and who must hear of it (13.34)
  *   <li>{@code ExitListener}: what the lifelines hear (13.29)
  *   <li>{@code Warning}: the count in place of many similar warnings (13.34)
  *   <li>{@code Timers}: what is due, and when
@@ -67,6 +68,7 @@
  * <ul>
  *   <li>{@code Grant}: a lock from its grant to its end, the count of its lease, and the limit on
  *       holding (13.11, 13.28)
+ *   <li>{@code Loss}: the completion that tells a holder of its loss (13.11)
  *   <li>{@code Shortened}: the warning of a lease that is shorter than the user asked for (13.33)
  *   <li>{@code FollowUp}: which connection a keep or a delivery takes (13.4)
  *   <li>{@code Keep}: one keep or record on its way (13.11, 13.23)

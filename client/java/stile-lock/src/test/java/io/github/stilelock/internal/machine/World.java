@@ -118,7 +118,9 @@ final class World {
   }
 
   private void applyEffects() {
-    drain(machine.effects.completions, Runnable::run);
+    while (!machine.effects.completions.isEmpty()) {
+      machine.effects.completions.remove(0).run();
+    }
     drain(
         machine.effects.resets, connection -> serverOf(connection).connections.remove(connection));
     drain(machine.effects.dials, this::dial);
