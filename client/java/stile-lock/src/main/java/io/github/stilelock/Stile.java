@@ -8,9 +8,9 @@ import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Log;
 import io.github.stilelock.internal.driver.RealTime;
 import io.github.stilelock.internal.machine.Acquire;
-import io.github.stilelock.internal.machine.Claim;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Once;
+import io.github.stilelock.internal.machine.Resume;
 import io.github.stilelock.internal.machine.Seeker;
 import io.github.stilelock.internal.machine.Several;
 import io.github.stilelock.internal.machine.Terms;
@@ -343,6 +343,7 @@ public final class Stile implements AutoCloseable {
    *
    * @throws AlreadyResumedException if another caller has resumed the lock, and has not detached it
    * @throws LeaseLostException if the key is not held with this token
+   * @throws IllegalStateException if this client has acquired the lock and still holds it
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
   public StileLock resume(String key, long token, LockOptions options) throws InterruptedException {
@@ -353,7 +354,7 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       checkInterrupt();
-      Grant claim = claim(key, Claim.terms(terms, token));
+      Grant claim = claim(terms, token);
       return handOut(await(driver.resume(terms, token, claim)), key, terms.share(), true, start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
@@ -361,17 +362,14 @@ public final class Stile implements AutoCloseable {
     }
   }
 
-  private Grant claim(String key, Terms claim) throws InterruptedException {
+  private Grant claim(Terms lock, long token) throws InterruptedException {
     long giveUpAt = driver.now() + driver.askForClaimNanos();
     while (true) {
       try {
-        return await(driver.acquireClaim(claim));
+        return await(driver.acquireClaim(lock, token));
       } catch (NotGrantedException e) {
         if (!e.isUnserved()) {
-          throw new AlreadyResumedException(
-              ("resume of \"%s\": another caller has already resumed it: try again later, in case"
-                      + " that caller has died, or have that caller detach it first")
-                  .formatted(key));
+          throw Resume.alreadyResumed(lock.key());
         } else if (driver.now() >= giveUpAt) {
           throw e;
         }

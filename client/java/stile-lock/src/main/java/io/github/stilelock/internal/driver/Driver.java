@@ -206,10 +206,10 @@ public final class Driver {
     return acquire;
   }
 
-  public Acquire acquireClaim(Terms terms) {
-    var acquire = new Acquire(machine, terms);
+  public Acquire acquireClaim(Terms lock, long token) {
+    var acquire = new Acquire(machine, Claim.terms(lock, token));
     acquire.isInternal = true;
-    execute(acquire::start);
+    execute(now -> Resume.startClaim(acquire, lock.key(), Long.toUnsignedString(token), now));
     return acquire;
   }
 

@@ -95,6 +95,10 @@ public final class Grant {
     machine.grants.put(token, this);
   }
 
+  String key() {
+    return terms.key();
+  }
+
   public long token() {
     return Long.parseUnsignedLong(token);
   }

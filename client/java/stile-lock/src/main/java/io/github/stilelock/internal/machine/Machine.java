@@ -118,6 +118,12 @@ public final class Machine {
     return grants.containsKey(token) || endedTokens.contains(token);
   }
 
+  /** Returns the lock with this key and token if this client holds it, or null. */
+  @Nullable Grant heldLock(String key, String token, long now) {
+    Grant grant = grants.get(token);
+    return grant != null && grant.key().equals(key) && grant.checkLease(now) ? grant : null;
+  }
+
   /** Remembers the token of an ended grant for a while, in case a server sends it again. */
   void grantEnded(String token) {
     grants.remove(token);
