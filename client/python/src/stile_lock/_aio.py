@@ -42,7 +42,7 @@ from ._driver.interrupt import guarded
 from ._driver.loan import Acquiring, Releasing
 from ._driver.runtime import monotonic
 from ._driver.task_waiter import TaskWaiter
-from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
+from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
 from ._frameworks.registration import warn_of_order
@@ -209,7 +209,7 @@ class AsyncHold(BaseHold):
             if not only_ours:
                 self._driver.log.tell(logging.WARNING, "release failed after the block raised an error: %s", lost)
         if loss:
-            raise for_caller(loss) from error
+            raise for_caller(loss) from (loss.__cause__ or error)
 
 
 class AsyncLock(AsyncHold, BaseLock):
@@ -464,8 +464,8 @@ class AsyncClient(BaseClient):
         return AsyncLock(self, driver, (grant,), (key,), loss)._reported(began)
 
     async def _pause(self, seconds: float) -> None:
-        """Returns after that time, or when the client is closed."""
-        with contextlib.suppress(Closed):
+        """Returns after that time, or when the client is closed. Raises Closed if its thread has failed."""
+        with self._until_closed():
             driver = self._drive()
             await perform(driver, Pause(driver.machine, seconds, None), lambda: None)
 
@@ -629,7 +629,7 @@ class AsyncClient(BaseClient):
 
     async def _watch(self, key: bytes) -> AsyncGenerator[Holder | None, None]:
         token = None
-        with contextlib.suppress(Closed):
+        with self._until_closed():
             while True:
                 driver = self._drive()
                 call = Change(driver.machine, key, token)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import functools
 import inspect
 import logging
@@ -14,7 +15,7 @@ import threading
 import time
 import weakref
 import zoneinfo
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import timedelta, tzinfo
 from typing import Any, NamedTuple, NoReturn, Self
 
@@ -375,6 +376,15 @@ class BaseClient:
             self._driver = None
             self._log.forget_parent()
             driver.abandon()
+
+    @contextlib.contextmanager
+    def _until_closed(self) -> Iterator[None]:
+        """Ends a loop quietly after close(). If the driver has failed instead, it lets Closed pass (SPEC.md 13.34)."""
+        try:
+            yield
+        except Closed:
+            if not self._closed and self._driver and self._driver.machine.failure:
+                raise
 
     def _limit(self, max_hold: Seconds | None) -> float | None:
         return self._max_hold if max_hold is None else to_max_hold(max_hold)

@@ -38,7 +38,7 @@ from ._driver.driver import Driver
 from ._driver.interrupt import guarded
 from ._driver.loan import Acquiring, Releasing
 from ._driver.runtime import Waiter, for_this_thread, monotonic
-from ._errors import Closed, LeaseLost, NotGranted, StileError, for_caller
+from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
 from ._frameworks.registration import warn_of_order
@@ -476,8 +476,8 @@ class Client(BaseClient):
         return Lock(self, driver, (grant,), (key,), loss)._reported(began)
 
     def _pause(self, seconds: float) -> None:
-        """Returns after that time, or when the client is closed."""
-        with contextlib.suppress(Closed):
+        """Returns after that time, or when the client is closed. Raises Closed if its thread has failed."""
+        with self._until_closed():
             driver = self._drive()
             perform(driver, Pause(driver.machine, seconds, None), lambda: None)
 
@@ -665,13 +665,14 @@ class Client(BaseClient):
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
         It goes on through outages, waits for a cluster that has no values yet, and ends when the client is closed.
-        Raises Unsupported if a single server has no values, NoConnection if the secret is refused, and Forbidden.
+        Raises Unsupported if a single server has no values, NoConnection if the secret is refused, Forbidden, and
+        Closed if the client's own thread has failed.
         """
         return self._watch(to_key(key))
 
     def _watch(self, key: bytes) -> Generator[Holder | None, None, None]:
         token = None
-        with contextlib.suppress(Closed):
+        with self._until_closed():
             while True:
                 driver = self._drive()
                 call = Change(driver.machine, key, token)
@@ -699,7 +700,7 @@ class Client(BaseClient):
 
         With a value, it waits for a cluster that has no values yet. Raises ValueError or TypeError for invalid
         arguments, TypeError if work returns a coroutine or a generator, Unsupported if the servers lack shares or a
-        single server lacks values, and Forbidden.
+        single server lacks values, Forbidden, and Closed if the client's own thread has failed.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())

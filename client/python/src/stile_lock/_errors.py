@@ -11,7 +11,10 @@ def for_caller(error: Exception) -> Exception:
     A raised error refers to its frames, and they refer to the call. If the call referred to the same error, that cycle
     would keep the client and the caller's other locks alive until the cycle collector runs.
     """
-    return copy.copy(error)
+    copied = copy.copy(error)
+    if error.__cause__:
+        copied.__cause__ = error.__cause__
+    return copied
 
 
 class StileError(Exception):
@@ -90,4 +93,4 @@ class Unsupported(StileError):
 
 
 class Closed(StileError):
-    """The client was closed."""
+    """The client was closed, or its own thread has failed. In the second case, __cause__ is that thread's error."""

@@ -185,7 +185,10 @@ class BaseHold(Guarded):
         pairs = list(zip(self._keys, self._grants, strict=True))
         key, grant = next((pair for pair in pairs if not pair[1].held or monotonic() >= pair[1].expires), pairs[0])
         why = "it belongs to the parent process" if self._driver.inherited else grant.why_not_held()
-        return LeaseLost(f"lock {key!r} was lost: {why}")
+        error = LeaseLost(f"lock {key!r} was lost: {why}")
+        if failure := self._driver.machine.failure:
+            error.__cause__ = failure
+        return error
 
     def _check_held(self) -> None:
         if self._released:
@@ -428,6 +431,7 @@ class BaseLock(BaseHold):
             self._driver.untie(self._grant.key, self.token)
         keep.warnings = [] if self._grant.renews else None  # a slow log would use up a lease that nothing renews
         keep.notify, send = notify, self._grant.leave if last else self._grant.begin
+        self._driver.note_awaited(keep)
         try:
             if last:
                 self._released = True

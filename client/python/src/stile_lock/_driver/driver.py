@@ -16,12 +16,14 @@ import sys
 import threading
 import time
 import traceback
+import weakref
 from collections import deque
 from collections.abc import Callable
 
 from .._machine.address import Address
 from .._machine.conn import Conn
 from .._machine.endpoint import Endpoint
+from .._machine.keep import Keep
 from .._machine.lifeline import Lifelines
 from .._machine.machine import Machine
 from .._machine.timers import NEVER
@@ -75,6 +77,7 @@ class Driver:
         self._resigned = False  # closing no longer waits for leaders
         self._lingers = False  # close() has done its part, and the thread stays for outstanding locks
         self._closers: deque[Callable[[], None]] = deque()  # they wait until close() has done its part
+        self._awaited_keeps: set[weakref.ref[Keep]] = set()
         self._sockets: dict[Conn, socket.socket] = {}
         self.loan: Loan | None = None
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
@@ -189,6 +192,11 @@ class Driver:
     def join(self, attempt: Attempt, notify: Callable[[], None]) -> None:
         self.post(lambda machine, now: attempt.join(machine, notify, now))
 
+    def note_awaited(self, keep: Keep) -> None:
+        """Lets a failure of the driver end the wait for a keep, which at times is in no table of the machine."""
+        keep.notify_caller = keep.notify
+        self._awaited_keeps.add(weakref.ref(keep, self._awaited_keeps.discard))
+
     def hand_over(self, run: Callable[[], None]) -> bool:
         """Lets the I/O thread run a function between two steps. Returns False if it has ended, or is this thread."""
         if self._ended or self.inherited or self.ident == threading.get_ident() or sys.is_finalizing():
@@ -276,7 +284,8 @@ class Driver:
             self._apply_effects()
         if self._busy():
             self.machine.lifelines = None  # they stay open, so that the end of the process frees the locks
-            self._shut_down()
+            self._end_calls()
+            self._clean_up()
         self.ident = 0
 
     def retire(self) -> None:
@@ -299,21 +308,23 @@ class Driver:
     # The thread
 
     def _run(self) -> None:
-        self.ident = threading.get_ident()
         try:
+            self.ident = threading.get_ident()
             self._selector.register(self._woken, selectors.EVENT_READ)  # here, since gevent's hubs are per thread
             while not self.inherited:  # under eventlet this is a greenlet, which survives a fork
                 self._apply_effects()
                 if self._closing and self._continue_close(monotonic()):
                     break
                 self._poll()
-        except Exception as error:
             if not self.inherited:
-                self.log.add(logging.ERROR, "internal error, closing the client; please report this", error=error)
+                self._end_calls()
+        except BaseException as error:
+            if not self.inherited:
+                self._break_down(error)
         finally:
             if self.inherited:
                 threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
-            self._shut_down()
+            self._clean_up()
 
     def _poll(self) -> None:
         """Reads before it runs the timers, so that a server that answered during a pause does not look silent."""
@@ -394,33 +405,63 @@ class Driver:
         if loan.crowded:
             self._lend_from = monotonic() + TERM
 
-    def _shut_down(self) -> None:
+    def _break_down(self, error: BaseException) -> None:
+        """Tells every holder and every caller, wherever the error has interrupted this thread (SPEC.md 13.34)."""
+        machine, loan = self.machine, self._lent or self.loan
+        self.loan = self._lent = None
+        if loan:
+            loan.break_off()
+        machine.break_down(error)
+        keeps = [keep for ref in self._awaited_keeps.copy() if (keep := ref())]
+        machine.break_off(keeps)
+        machine.callbacks += [keep.notify_caller for keep in keeps if keep.notify_caller]
+        with contextlib.suppress(Exception):
+            self.log.add(logging.ERROR, "internal error, closing the client; please report this", error=error)
+        self._ended = True
+        self._take_posted()
+
+    def _end_calls(self) -> None:
         self._end_loan()
         self.machine.close(monotonic())
         self._ended = True
         self._take_posted()
-        for conn in list(self._sockets):
-            self._reset(conn)
-        self._selector.close()
-        self._waker.close()
-        self._woken.close()
-        self.log.repeats.report()
-        self._stop_queues()
-        if patched_gevent():  # the dials are greenlets, which end with this thread
-            self._dialler.abort()
-        destroy_hub(CLOSE_WITHIN)  # before the closers go on: an exit during this step can abort the process
-        self._gone = True
-        self._tell_closers()
+
+    def _clean_up(self) -> None:
+        try:
+            for conn in list(self._sockets):
+                self._reset(conn)
+            self._selector.close()
+            self._waker.close()
+            self._woken.close()
+            self.log.repeats.report()
+            self._stop_queues()
+            if patched_gevent():  # the dials are greenlets, which end with this thread
+                self._dialler.abort()
+            destroy_hub(CLOSE_WITHIN)  # before the closers go on: an exit during this step can abort the process
+        finally:
+            self._gone = True
+            self._tell_closers()
 
     def _take_posted(self, most: int = sys.maxsize) -> None:
         for _ in range(min(len(self._posted), most)):  # busy callers must not keep the thread from renewing
+            act = None
             try:
                 act = self._posted.popleft()
-            except IndexError:  # another caller of a closed client took it
-                break
-            act(self.machine, monotonic())
+                act(self.machine, monotonic())
+            except BaseException as error:
+                if act is None and isinstance(error, IndexError):  # another caller of a closed client took it
+                    break
+                if self._must_go_on(error):
+                    continue
+                if act and self.ident == threading.get_ident():
+                    self._posted.appendleft(act)  # the broken machine then fails its call
+                raise
         if self._ended:
             self._deliver()
+
+    def _must_go_on(self, error: BaseException) -> bool:
+        """Whether the driver has failed already. A further error must then not keep the others from being told."""
+        return self.machine.failure is not None and not is_interrupt(error)
 
     def _apply_effects(self) -> None:
         """Applies the machine's effects."""
@@ -444,7 +485,15 @@ class Driver:
             logs, self.machine.logs = self.machine.logs, []
             for level, message, values in logs:
                 self.log.add(level, message, *values)
-        callbacks, self.machine.callbacks = self.machine.callbacks, []
+        callbacks = self.machine.callbacks
+        try:
+            self.machine.callbacks = []
+            self._call_back(callbacks)
+        except BaseException:
+            self.machine.callbacks = callbacks + self.machine.callbacks  # a second notice does no harm
+            raise
+
+    def _call_back(self, callbacks: list[Callable[[], None]]) -> None:
         # Each wake-up of a loop is a system call and a switch of the GIL, so the tasks of a loop share one wake-up.
         # It comes last, so that a task finds every loss that was reported before the end of its call.
         waits: dict[asyncio.AbstractEventLoop, list[asyncio.Future[bool]]] = {}
@@ -463,6 +512,9 @@ class Driver:
             notify()
         except RuntimeError as why:  # the event loop of the caller is closed
             self.log.add(logging.DEBUG, "the caller of a call that ended is gone: %s", why)
+        except Exception as error:
+            if not self._must_go_on(error):
+                raise
 
     def _read(self, conn: Conn) -> None:
         while not conn.dead:
@@ -505,7 +557,8 @@ class Driver:
 
     def _reset(self, conn: Conn) -> None:
         sock = self._sockets.pop(conn)
-        self._selector.unregister(sock)
+        with contextlib.suppress(KeyError):  # the driver has failed before it registered the socket
+            self._selector.unregister(sock)
         reset(sock)
 
     def _close_dropped(self, machine: Machine, now: float) -> None:

@@ -79,6 +79,8 @@ class Attempt:
         if not (self.calls or self.done):
             self.link = None
             self.start(machine, now)
+        if machine.failure:
+            machine.break_off(self.calls)  # the driver may have failed before the machine knew of them
         if len(self.calls) == 1 and self.calls[0].awaited:
             self.calls[0].notify = notify
         elif waiting := [call for call in self.calls if call.awaited]:
@@ -208,6 +210,8 @@ class Releasing(Attempt):
 
 class Loan:
     """The connections of an idle machine, until the I/O thread takes them back. One caller waits at most."""
+
+    _is_taken = False  # the I/O thread has the mutex, and keeps it
 
     def __init__(
         self,
@@ -375,12 +379,7 @@ class Loan:
     def end(self, now: float) -> Attempt | None:
         """Gives everything back to the machine. Returns the attempt whose caller still waits for an answer."""
         links = list(self._by_fd.values())
-        # A caller stays in a step if a signal handler runs there, which may even wait for this thread.
-        stuck = not any(self.mutex.acquire(True, GRACE) for _ in range(GRACES))
-        self.open = False
-        if self.listener:
-            self.machine.callbacks.append(self.listener.ring)
-            self.listener = None  # it has a descriptor, which must not outlast its event loop in a cycle
+        stuck = not self._shut_out_callers()
         if not (self.used or stuck):
             return None
         if stuck:
@@ -400,13 +399,31 @@ class Loan:
                 link.conn.received(link.unread, now)
         return awaited
 
-    def _replay(self, awaited: Attempt | None) -> None:
-        machine = self.machine
-        releases, grants = list(self.releases.values()), self._grants.copy()
-        if self.turns:
-            machine.pool.pass_cursor(self.rotation[(self.turns - 1) % len(self.rotation)].conn)
+    def break_off(self) -> None:
+        """Gives the machine only the locks, whose holders it must tell. It may follow an end that has failed."""
+        self._shut_out_callers()
+        self.machine.grants.update(self._granted(self.awaited))
+
+    def _shut_out_callers(self) -> bool:
+        """Returns False if a caller stays in a step. A signal handler may run there, and even wait for this thread."""
+        self._is_taken = self._is_taken or any(self.mutex.acquire(True, GRACE) for _ in range(GRACES))
+        self.open = False
+        if self.listener:
+            self.machine.callbacks.append(self.listener.ring)
+            self.listener = None  # it has a descriptor, which must not outlast its event loop in a cycle
+        return self._is_taken
+
+    def _granted(self, awaited: Attempt | None) -> dict[int, Grant]:
+        grants = self._grants.copy()
         if isinstance(awaited, Acquiring) and awaited.done and awaited.grant:
             grants[awaited.grant.token] = awaited.grant
+        return grants
+
+    def _replay(self, awaited: Attempt | None) -> None:
+        machine = self.machine
+        releases, grants = list(self.releases.values()), self._granted(awaited)
+        if self.turns:
+            machine.pool.pass_cursor(self.rotation[(self.turns - 1) % len(self.rotation)].conn)
         for grant in grants.values():
             machine.grants[grant.token] = grant
             grant.watch()

@@ -2,7 +2,7 @@
 
 The machine itself:
 
-- machine.py: the state, the inputs, the nonces (9.8) and the closing (13.31)
+- machine.py: the state, the inputs, the nonces (9.8), the closing (13.31) and the end after a failure (13.34)
 - call.py: the wait of a caller, and its result
 - script.py: a call that consists of other calls
 - effects.py: the work for the driver

@@ -19,6 +19,8 @@ class CallHost(Protocol):
     timers: Timers
     pool: Pool
     closed: bool
+    why_closed: str
+    failure: BaseException | None
     callbacks: list[Callable[[], None]]
     calls: dict[Call, None]
 
@@ -69,10 +71,12 @@ class Call(Owner):
         """Returns False if the call had ended before."""
         if self.done:
             return False
-        self.done, self.error = True, error
-        self.machine.calls.pop(self, None)
-        if self.notify:
+        if error and self.machine.failure:
+            error.__cause__ = self.machine.failure
+        if self.notify:  # first, so that a driver that fails here leaves no caller waiting (SPEC.md 13.34)
             self.machine.callbacks.append(self.notify)
+        self.error, self.done = error, True
+        self.machine.calls.pop(self, None)
         return True
 
 

@@ -134,6 +134,10 @@ def keep_with(keep: Keep, claim: Grant) -> Keep:
     assert notify
 
     def ended() -> None:
+        if claim.machine.failure:  # the driver then tells the caller itself, and no timer runs
+            keep.error = LeaseLost(f"keep {wire.show(keep.grant.key)}: {claim.machine.why_closed}")
+            keep.error.__cause__ = claim.machine.failure
+            return
         keeps.pop()
         if keeps:
             return

@@ -106,7 +106,7 @@ class Delivery(Call):
 
     def start(self, now: float) -> None:
         if self.machine.closed:
-            self.end(Closed(f"release {wire.show(self._key)}: the client is closed"))
+            self.end(Closed(f"release {wire.show(self._key)}: {self.machine.why_closed}"))
             return
         self._ends = now + DELIVER_FOR
         self._register()

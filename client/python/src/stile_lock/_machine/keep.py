@@ -51,6 +51,7 @@ class Keep(Call):
 
     machine: KeepHost
     op, needs, what = b"K", b"keep", "renewals"
+    notify_caller: Callable[[], None] | None = None  # notify as the caller has set it, since a claim replaces that
 
     def __init__(self, grant: Kept, lease_ms: int, notify: Callable[[], None] | None) -> None:
         super().__init__(grant.machine, notify)

@@ -6,6 +6,7 @@ Its inputs are calls, received bytes and the time. Its effects collect in `looku
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import itertools
 import random
@@ -40,6 +41,8 @@ class Machine(Effects):
     hook: Hook | None = None
     default_name = b"stile-python"  # that of any client of this process which has no name of its own
     lifelines: Lifelines | None = None  # they are told which addresses are in use
+    failure: BaseException | None = None  # the error that has ended the driver
+    why_closed = "the client is closed"
 
     def __init__(
         self,
@@ -191,7 +194,7 @@ class Machine(Effects):
 
     def begin(self, call: Call, now: float) -> None:
         if self.closing:
-            call.end(Closed("the client is closed"))
+            call.end(Closed(self.why_closed))
         elif not call.done:
             self.calls[call] = None
             call.start(now)
@@ -245,3 +248,27 @@ class Machine(Effects):
             call.end(Closed("the client was closed", may_have_happened=True))
         for grant in list(self.grants.values()):
             grant.end(CLIENT_CLOSED)
+
+    def break_down(self, failure: BaseException) -> None:
+        """Tells every holder, and fails every call, because the driver can't go on (SPEC.md 13.34).
+
+        The failure may have left any step half done. So nothing is sent or undone, and no error stops this method.
+        """
+        self.failure = failure
+        self.closing = self.closed = True
+        self.why_closed = f"the client is closed after an internal error: {failure!r}"
+        for grant in reversed(list(self.grants.values())):  # a resumed lock before its claim
+            with contextlib.suppress(Exception):
+                grant.end(self.why_closed)
+            grant.why = self.why_closed  # the failure may have interrupted an earlier end
+            grant.notify_lost()
+        self.break_off([*self.calls, *self.deliveries, *self.keeps])
+        if self.lifelines:
+            with contextlib.suppress(Exception):
+                self.lifelines.close()
+
+    def break_off(self, calls: Iterable[Call]) -> None:
+        """Fails those of the calls that have not ended, after break_down."""
+        for call in calls:
+            with contextlib.suppress(Exception):
+                call.end(Closed(self.why_closed, may_have_happened=True))

@@ -32,9 +32,9 @@ class Renewed(Kept):
     _timer: Timer | None = None
 
     def notify_lost(self) -> None:
-        on_lost, self.on_lost = self.on_lost, None
-        if on_lost:
-            self.machine.callbacks.append(on_lost)
+        if self.on_lost:
+            self.machine.callbacks.append(self.on_lost)
+            self.on_lost = None
 
     def begin(self, keep: Keep, now: float) -> None:
         if not self.check(now):
