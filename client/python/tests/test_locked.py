@@ -67,6 +67,7 @@ def test_each_task_sees_its_own_lock(stile_node: str) -> None:
         ("o/{order}/{part:03}", 7, "o/7/001"),
         ("o/{order.id}", SimpleNamespace(id=7), "o/7"),
         ("o/{order[id]}", {"id": b"7"}, "o/7"),
+        ("o/{order}", b"\xc3\xa9\xff", "o/%C3%A9\\xff"),  # unlike key_of, a field decodes its bytes
         ("o/{order}", "Acme Ltd\n", "o/Acme%20Ltd%0A"),
         ("o/{order}", "Acme%20Ltd%0A", "o/Acme%2520Ltd%250A"),
         ("o/{order}", "x" * 300, stile.key_of("o/" + "x" * 300)),

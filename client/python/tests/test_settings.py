@@ -78,7 +78,9 @@ def test_the_default_name(monkeypatch: pytest.MonkeyPatch, program: str, host: s
 def test_key_of() -> None:
     vectors = json.loads((ROOT / "protocol/testdata/vectors/keys.json").read_text())
     assert [stile.key_of(v["text"]) for v in vectors] == [v["key"] for v in vectors]
+    assert [stile.key_of(v["text"].encode()) for v in vectors] == [v["key"] for v in vectors]
     assert stile.key_of("a\udc80") == "a%3F"
+    assert stile.key_of(b"a\xff\x00\xed\xa0\x80") == "a%FF%00%ED%A0%80"
     for bad in ("orders/Acme Ltd", "a\udc80"):
         with stile.Client("127.0.0.1:1") as locks, pytest.raises(ValueError, match="key_of"):
             locks.acquire(bad)
