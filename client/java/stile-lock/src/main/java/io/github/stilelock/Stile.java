@@ -749,10 +749,11 @@ public final class Stile implements AutoCloseable {
       long waited = driver.now() - start;
       group.locks().values().forEach(lock -> lock.reportTo(hook, waited));
     }
-    if (!options.renews()) {
-      group.locks().values().forEach(StileLock::stopRenewing);
+    if (options.renews()) {
+      group.locks().values().forEach(StileLock::writeWarning);
+    } else {
+      group.locks().values().forEach(StileLock::stopRenewing); // That queues their warnings.
     }
-    group.locks().values().forEach(StileLock::writeWarning);
     return group;
   }
 

@@ -145,6 +145,28 @@ class BlockedLogTest extends WithServer {
   }
 
   @Test
+  void shortenedLeaseOfALockWithoutRenewalIsQueued() throws Exception {
+    List<String> writers = new CopyOnWriteArrayList<>();
+    Consumer<String> noteWriter =
+        warning -> {
+          if (warning.contains("shortened")) {
+            writers.add(Thread.currentThread().getName());
+          }
+        };
+    try (Stile client = patient(Stile.builder(node.addresses()), noteWriter).connect()) {
+      StileLock lock = client.acquire("door", days(2).withoutRenewal());
+      lock.keep(Duration.ofDays(3));
+      lock.keepAsync(Duration.ofDays(4)).get();
+      client.resume("door", lock.detach(), days(5).withoutRenewal()).release();
+      client.acquireAsync("door", days(6).withoutRenewal()).get().release();
+      try (LockGroup group = client.acquireAll(List.of("a", "b"), days(7).withoutRenewal())) {
+        await().until(() -> writers.size() == 6 && group.isHeld());
+      }
+    }
+    assertThat(writers).containsOnly("stile-log");
+  }
+
+  @Test
   void lossDuringABlockedWarningReachesTheHookAndKeepsTheWorkFromStarting() {
     StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
     builder.onEvent(

@@ -114,9 +114,13 @@ public final class Grant {
     return claim == null ? own : Math.min(own, claim.remaining(now));
   }
 
+  /** A slow log must not use up a lease that nothing renews meanwhile: SPEC.md 13.34. */
   synchronized void warnCaller(String message) {
     queueWarning();
     warning = message;
+    if (!renews || !connection.supports("keep")) {
+      queueWarning();
+    }
   }
 
   public @Nullable String takeWarning() {

@@ -56,6 +56,7 @@ public final class Renewal {
 
   public static void stop(Grant grant, long now) {
     grant.renews = false;
+    grant.queueWarning();
     grant.schedule();
   }
 
