@@ -49,11 +49,11 @@ public final class Acquire extends Seeker<Grant> {
   private boolean handedOut;
 
   /** Null if there were none at the call, and in the second try that they earn: SPEC.md 13.24. */
-  private @Nullable SecondTry fastReleases;
+  private @Nullable SecondTry ownReleases;
 
   private @Nullable Conn lastAsked;
 
-  /** The timeout that the call holds back until its fast releases have ended. */
+  /** The timeout that the call holds back until the client's own releases have ended. */
   private @Nullable NotGrantedException heldBack;
 
   public Acquire(Machine machine, Terms terms) {
@@ -79,7 +79,7 @@ public final class Acquire extends Seeker<Grant> {
   @Override
   void begin(long now) {
     began = now;
-    fastReleases = SecondTry.of(machine, terms.key());
+    ownReleases = SecondTry.of(machine, terms.key(), now);
     startWait(now);
     if (!terms.leads()) {
       machine.longWaits.started(this, deadline, now);
@@ -490,8 +490,8 @@ public final class Acquire extends Seeker<Grant> {
   }
 
   private void onLimit(long now) {
-    if (heldBack != null && fastReleases != null) {
-      awaitReleases(fastReleases, heldBack, now);
+    if (heldBack != null && ownReleases != null) {
+      awaitReleases(ownReleases, heldBack, now);
       return;
     }
     if (pending != null && now < deadline + ANSWER_GRACE) {
@@ -550,7 +550,7 @@ public final class Acquire extends Seeker<Grant> {
                 holding.by(),
                 holding.heldFor(),
                 holding.waiting());
-    if (fastReleases == null || grant != null || fastReleases.cameFirstOn(lastAsked)) {
+    if (grant != null || !mayHaveMetOwnLock(unserved)) {
       giveUp(error, now);
       return;
     }
@@ -562,6 +562,14 @@ public final class Acquire extends Seeker<Grant> {
     limit.set(now);
     withdraw(now);
     nonce.stranded.clear();
+  }
+
+  private boolean mayHaveMetOwnLock(boolean unserved) {
+    if (ownReleases == null || ownReleases.cameFirstOn(lastAsked)) {
+      return false;
+    }
+    // An unserved call takes no key for busy. It waits only in place of a block that did not wait.
+    return !unserved || ownReleases.hasFastRelease();
   }
 
   /** The client's own released lock may have caused the timeout: SPEC.md 13.24. */
@@ -590,7 +598,7 @@ public final class Acquire extends Seeker<Grant> {
 
   private void tryAgain(long now) {
     heldBack = null;
-    fastReleases = null;
+    ownReleases = null;
     nonce = new Nonce();
     tried = null;
     terms = terms.withWait(Wire.NO_QUEUE);

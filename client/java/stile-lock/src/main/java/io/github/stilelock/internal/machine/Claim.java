@@ -105,7 +105,7 @@ public final class Claim {
     grant.forget();
     if (!released && remaining(now) > 0) {
       released = true;
-      grant.newRelease().start(grant.connection(), grant.leaseEnd(), now);
+      grant.newRelease().inBackground().start(grant.connection(), grant.leaseEnd(), now);
     }
   }
 }

@@ -36,6 +36,7 @@ public final class Delivery extends FollowUp {
 
   private long mishapsAtGrant;
   private boolean unawaited;
+  private boolean inBackground;
 
   private boolean delivered;
   private @Nullable Pending firstCopy;
@@ -105,6 +106,25 @@ public final class Delivery extends FollowUp {
   /** Whether the block has ended without the answer. */
   boolean isUnawaited() {
     return unawaited;
+  }
+
+  /** Notes that no caller waits for this release. */
+  Delivery inBackground() {
+    inBackground = true;
+    return this;
+  }
+
+  /**
+   * Whether the program may have gone on without the answer to this release: SPEC.md 13.24. Any
+   * release that is held up counts, because the end of a block waits for only a second.
+   */
+  boolean mayLackCaller(long now) {
+    boolean isHeldUp = now - (deadline - DELIVER_FOR) >= RESEND_EVERY;
+    return profile.equals("core") && (unawaited || inBackground || isHeldUp);
+  }
+
+  boolean isOfToken(String token) {
+    return proof.equals(token);
   }
 
   /** Whether the active server has answered any copy. */

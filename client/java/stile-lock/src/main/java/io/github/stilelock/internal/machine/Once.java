@@ -86,13 +86,15 @@ public final class Once {
     Instant waitEnd = called.plus(wait);
     while (grant == null) {
       boolean waitIsOver = !host.now().isBefore(waitEnd);
+      var query = new Query(machine, terms.key(), null);
       Optional<Query.Sighting> holder;
       try {
-        holder = run(new Query(machine, terms.key(), null));
+        holder = run(query);
       } catch (UnsupportedException oldServers) {
         records = false;
         return claimByLease(wait);
       }
+      boolean wasReleasedHere = holder.filter(query::wasReleasedHere).isPresent();
       Skipped done = holder.isEmpty() ? null : parse(holder.get().value());
       if (done != null) {
         checkClock(done, Duration.ofMillis(holder.get().leaseMillis()));
@@ -102,12 +104,15 @@ public final class Once {
         return done;
       } else if (done != null) {
         remove(holder.get().token(), done.until());
-      } else if (holder.isPresent() && waitIsOver) {
+      } else if (holder.isPresent() && waitIsOver && !wasReleasedHere) {
         return new OnceResult.Busy();
       } else {
         try {
           acquire(min(WAIT, Duration.between(host.now(), waitEnd)));
-        } catch (NotGrantedException ignored) {
+        } catch (NotGrantedException e) {
+          if (wasReleasedHere && waitIsOver && e.isUnserved()) {
+            throw e;
+          }
           // The next question tells why.
         }
       }

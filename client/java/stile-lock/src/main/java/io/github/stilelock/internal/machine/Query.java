@@ -12,6 +12,8 @@ public final class Query extends Repeatable<Optional<Query.Sighting>> {
   public record Sighting(
       String token, long leaseMillis, int holders, String value, @Nullable Holding holding) {}
 
+  private @Nullable SecondTry ownReleases;
+
   /** With a token, or "0" for none, the server answers when the holder is another. */
   public Query(Machine machine, String key, @Nullable String token) {
     super(
@@ -20,6 +22,17 @@ public final class Query extends Repeatable<Optional<Query.Sighting>> {
         token == null ? Wire.who(key) : Wire.who(key, token, WAIT_MILLIS),
         key,
         "");
+  }
+
+  @Override
+  void begin(long now) {
+    ownReleases = SecondTry.of(machine, key, now);
+    proceed(now);
+  }
+
+  /** Whether this client had released that holder's lock before it asked: SPEC.md 13.24. */
+  boolean wasReleasedHere(Sighting holder) {
+    return ownReleases != null && ownReleases.releasesToken(holder.token());
   }
 
   @Override

@@ -65,7 +65,7 @@ public final class Release {
     if (!sends) {
       return null;
     }
-    Delivery release = grant.newRelease();
+    Delivery release = grant.newRelease().inBackground();
     release.start(grant.connection, grant.leaseEnd, now);
     return release;
   }

@@ -5,18 +5,18 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The fast releases of a key that were unanswered when an acquire began. Their locks must not be
- * the reason for its timeout: SPEC.md 13.24.
+ * The unanswered releases of a key for which no caller may have been waiting when a call began.
+ * Their locks must not be the reason why the call finds the key busy: SPEC.md 13.24.
  */
 record SecondTry(List<Delivery> releases) {
   /** Returns null if there are none. */
-  static @Nullable SecondTry of(Machine machine, String key) {
-    if (machine.unawaited == 0 && machine.owed.isEmpty()) {
+  static @Nullable SecondTry of(Machine machine, String key, long now) {
+    if (!machine.releases.containsKey(key)) {
       return null;
     }
     List<Delivery> found = null;
     for (Delivery release : machine.releasesOf(key)) {
-      if (release.isUnawaited()) {
+      if (release.mayLackCaller(now)) {
         found = found == null ? new ArrayList<>(1) : found;
         found.add(release);
       }
@@ -33,6 +33,14 @@ record SecondTry(List<Delivery> releases) {
   boolean cameFirstOn(@Nullable Conn connection) {
     return connection != null
         && releases.stream().allMatch(release -> release.firstCopyConfirmedOn() == connection);
+  }
+
+  boolean hasFastRelease() {
+    return releases.stream().anyMatch(Delivery::isUnawaited);
+  }
+
+  boolean releasesToken(String token) {
+    return releases.stream().anyMatch(release -> release.isOfToken(token));
   }
 
   boolean areDelivered() {

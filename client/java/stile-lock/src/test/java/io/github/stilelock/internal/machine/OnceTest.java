@@ -2,6 +2,7 @@ package io.github.stilelock.internal.machine;
 
 import static io.github.stilelock.internal.machine.Timers.MILLISECOND;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.stilelock.NotGrantedException;
@@ -111,6 +112,28 @@ class OnceTest implements Once.Host {
     List<String> copies = server.received("F");
     double seconds = Double.parseDouble(copies.get(copies.size() - 1).split(" ")[3]);
     assertThat(seconds).isBetween(44.0, 46.0);
+  }
+
+  /** SPEC.md 13.24. */
+  @ParameterizedTest
+  @CsvSource({"1000, true", "1000, false", "5100, false"})
+  void ownReleasedLockIsNotBusy(long startMillis, boolean runs) throws InterruptedException {
+    server.on("AKCWF", table::receive);
+    server.answer("R", "E R job no-active");
+    var terms = new Terms("job", Wire.NO_QUEUE, 20_000, 1, true, false);
+    Acquire earlier = world.start(terms);
+    world.run(10);
+    world.release(earlier.result.join());
+    world.run(startMillis);
+    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, MINUTE);
+    if (runs) {
+      world.later(500, () -> server.on("R", table::receive));
+      assertThat(once.claim()).isNull();
+    } else {
+      assertThatExceptionOfType(NotGrantedException.class)
+          .isThrownBy(once::claim)
+          .matches(NotGrantedException::isUnserved);
+    }
   }
 
   @Test
