@@ -348,9 +348,7 @@ public final class Stile implements AutoCloseable {
    */
   public StileLock resume(String key, long token, LockOptions options) throws InterruptedException {
     Terms terms = options.terms(key);
-    if (token == 0) {
-      throw new IllegalArgumentException("token is 0: no grant has that token");
-    }
+    checkToken(token);
     long start = startOfWait();
     try {
       checkInterrupt();
@@ -373,6 +371,44 @@ public final class Stile implements AutoCloseable {
         } else if (driver.now() >= giveUpAt) {
           throw e;
         }
+      }
+    }
+  }
+
+  private static void checkToken(long token) {
+    if (token == 0) {
+      throw new IllegalArgumentException("token is 0: no grant has that token");
+    }
+  }
+
+  /**
+   * Releases a lock of which only the key and the token are known, such as one that was {@linkplain
+   * StileLock#detach detached}. The call waits for a server to confirm that, even if the thread is
+   * interrupted (SPEC.md 13.12). It also works after the client was closed.
+   *
+   * <p><b>A holder in another process goes on until it hears of the loss</b>, usually at its next
+   * renewal. If this client holds the lock, the lock is lost before the release is sent: its block
+   * is interrupted, and its {@link StileLock#onLost} actions are started. The call does not wait
+   * for that work to stop.
+   *
+   * @param token the token, as {@link StileLock#token} returns it
+   * @throws LeaseLostException if the key is not held with this token. If {@link
+   *     StileException#mayHaveHappened} is true, an earlier copy of this release may have ended it.
+   * @throws UndeliveredException if no server confirms within 5 seconds
+   * @throws StileException if a server refuses the request, or the client has failed
+   */
+  public void release(String key, long token) {
+    String bytes = Wire.key(key);
+    checkToken(token);
+    try {
+      Futures.getUninterruptibly(driver.releaseByToken(bytes, token));
+    } catch (ClientClosedException e) {
+      if (driver.failure().hasHappened()) {
+        throw e;
+      }
+      // A closed client without an outstanding lock has no connection left: SPEC.md 13.31.
+      try (Stile late = newClient()) {
+        late.release(key, token);
       }
     }
   }

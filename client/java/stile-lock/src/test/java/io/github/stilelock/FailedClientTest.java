@@ -97,13 +97,14 @@ class FailedClientTest extends WithServer {
       calls.add(start(() -> client.lead(busy, term -> {})));
       calls.add(start(() -> watchForEver(client.watch(busy))));
 
-      faults.raiseAfter(new Random(seed).nextInt(1500));
+      faults.raiseAfter(new Random(seed).nextInt(1800));
       calls.add(start(() -> callForEver(client, key + "loop")));
 
       assertThat(told.await(PATIENCE_SECONDS, SECONDS)).isTrue();
       assertThat(List.of(plain, resumed)).allMatch(lock -> lock.isLost() && !lock.isHeld());
       calls.add(start(() -> client.acquire("later")));
       calls.add(start(() -> client.acquireAll(List.of("a", "b"), LONG)));
+      calls.add(start(() -> client.release(plain.key(), plain.token())));
       calls.add(start(() -> plain.keep(HOUR)));
       calls.add(start(resumed::detach));
       calls.add(start(plain::close));
@@ -150,6 +151,8 @@ class FailedClientTest extends WithServer {
       client.runLocked(key, LONG, lock -> lock.keep(HOUR));
       client.acquireAll(List.of(key + "1", key + "2"), LONG).release();
       client.resume(key, client.acquire(key, LONG).detach(), LONG).release();
+      StileLock own = client.acquire(key, LONG);
+      client.release(key, own.token());
       client.holder(key);
     }
   }

@@ -132,6 +132,7 @@ public final class Testee {
       case "watch" -> reply.add("seen", watch(request));
       case "once" -> once(request, reply);
       case "release" -> release(request);
+      case "release_token" -> client.release(key(request), token(request));
       case "keep" -> describe(keep(lock(request), number(request, "lease_ms")), reply);
       case "lock" -> describe(lock(request), reply);
       case "cancel" ->
@@ -179,8 +180,12 @@ public final class Testee {
   }
 
   private StileLock resume(JsonObject request) throws InterruptedException {
-    long token = Long.parseUnsignedLong(request.get("token").getAsString());
+    long token = token(request);
     return register(number(request, "id"), client.resume(key(request), token, options(request)));
+  }
+
+  private static long token(JsonObject request) {
+    return Long.parseUnsignedLong(request.get("token").getAsString());
   }
 
   private StileLock register(long id, StileLock lock) {

@@ -299,6 +299,22 @@ public final class Driver {
     return release.result;
   }
 
+  /** Returns when a holder in this client has been told, and the release may go out. */
+  public CompletableFuture<@Nullable Void> releaseByToken(String key, long token) {
+    Delivery release = Delivery.ofToken(machine, key, Long.toUnsignedString(token));
+    var own = new CompletableFuture<@Nullable Grant>();
+    execute(now -> Release.byToken(release, own, now));
+    Grant grant = own.join();
+    if (grant != null) {
+      try {
+        Handle.interruptBlock(grant); // A worker might do that only after the write.
+      } finally {
+        execute(now -> Release.afterTelling(grant, now));
+      }
+    }
+    return release.result;
+  }
+
   /**
    * Ends all calls, and gives releases and blocks a second. The I/O thread and the connections stay
    * until no lock is outstanding: SPEC.md 13.31.

@@ -19,8 +19,8 @@ public final class Delivery extends FollowUp {
   private static final long OWED_EVERY = 3 * SECOND;
 
   private final String line;
-  private final String key;
-  private final String proof;
+  final String key;
+  final String proof;
   private final Timers.Timer timer;
   private @Nullable Conn origin;
   private @Nullable Pending pending;
@@ -62,7 +62,7 @@ public final class Delivery extends FollowUp {
     this.timer = machine.timers.create(this::proceed);
   }
 
-  static Delivery ofToken(Machine machine, String key, String token) {
+  public static Delivery ofToken(Machine machine, String key, String token) {
     return new Delivery(machine, "core", Wire.release(key, token), key, token);
   }
 
@@ -108,7 +108,7 @@ public final class Delivery extends FollowUp {
     return unawaited;
   }
 
-  /** Notes that no caller waits for this release. */
+  /** Notes that the holder does not wait for this release. */
   Delivery inBackground() {
     inBackground = true;
     return this;

@@ -76,6 +76,9 @@ public final class Grant {
   private boolean ended;
   boolean released;
 
+  /** The release by key and token that waits until the holder is told. */
+  @Nullable Delivery releaseByToken;
+
   /** The list in which a {@link Failure} keeps its locks. */
   boolean isListed;
 

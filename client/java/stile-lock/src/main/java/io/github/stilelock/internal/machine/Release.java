@@ -15,6 +15,8 @@ public final class Release {
   private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
   private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
 
+  private static final String BY_TOKEN = "it was released by its key and token";
+
   private Release() {}
 
   /** Ends the renewal and releases the lock. */
@@ -40,6 +42,35 @@ public final class Release {
   }
 
   /**
+   * Starts a release of which only the key and the token are known. If this client holds that lock,
+   * the lock is lost instead, and {@code own} completes with it. The caller then has told the
+   * holder before it calls {@link #afterTelling}.
+   */
+  public static void byToken(Delivery release, CompletableFuture<@Nullable Grant> own, long now) {
+    Machine machine = release.machine;
+    Grant grant =
+        machine.failure.hasHappened() ? null : machine.heldLock(release.key, release.proof, now);
+    if (grant == null) {
+      machine.effects.completions.add(() -> own.complete(null));
+      release.start(null, now);
+    } else {
+      grant.releaseByToken = release.before(grant.claim).inBackground();
+      grant.lose(BY_TOKEN);
+      machine.effects.completions.add(() -> own.complete(grant));
+    }
+  }
+
+  /** Sends the release that {@link #byToken} has held back, unless the holder has done that. */
+  public static void afterTelling(Grant grant, long now) {
+    Delivery release = grant.releaseByToken;
+    if (release != null) {
+      grant.forget();
+      release.start(grant.connection, grant.leaseEnd, now);
+      grant.releaseByToken = null;
+    }
+  }
+
+  /**
    * Releases a lost lock, and fails the holder's call with the loss: SPEC.md 13.28. The call waits
    * for the answer only after the close, because the process is then about to exit: SPEC.md 13.31.
    */
@@ -59,6 +90,11 @@ public final class Release {
 
   /** Returns the release, or null if none may be sent. */
   static @Nullable Delivery inBackground(Grant grant, long now) {
+    Delivery byToken = grant.releaseByToken;
+    if (byToken != null) {
+      afterTelling(grant, now); // The holder's next acquire must find the release on its way.
+      return byToken;
+    }
     boolean mayBeResumedElsewhere = grant.claim != null && grant.claim.remaining(now) == 0;
     boolean sends = !grant.released && !mayBeResumedElsewhere;
     grant.forget();

@@ -74,8 +74,8 @@
  *   <li>{@code Keep}: one keep or record on its way (13.11, 13.23)
  *   <li>{@code Renewal}: renewal in the background, and the check after a lost connection (13.18,
  *       13.32)
- *   <li>{@code Release}: the call that releases a lock, and when it may be a fast release (13.12,
- *       13.24, 13.28)
+ *   <li>{@code Release}: the call that releases a lock, also by its key and token, and when it may
+ *       be a fast release (13.12, 13.24, 13.28)
  *   <li>{@code Delivery}: a release or a cancel on its way (13.12, 13.24)
  *   <li>{@code Resume}: taking a lock over (13.22). {@code Grant} detaches a lock.
  *   <li>{@code Claim}: the claim of a resumed lock (13.22)
