@@ -453,7 +453,7 @@ class Driver:
                     break
                 if self._must_go_on(error):
                     continue
-                if act and self.ident == threading.get_ident():
+                if act and self._would_break_down():
                     self._posted.appendleft(act)  # the broken machine then fails its call
                 raise
         if self._ended:
@@ -461,7 +461,11 @@ class Driver:
 
     def _must_go_on(self, error: BaseException) -> bool:
         """Whether the driver has failed already. A further error must then not keep the others from being told."""
-        return self.machine.failure is not None and not is_interrupt(error)
+        return self.machine.failure is not None and not (isinstance(error, KeyboardInterrupt) or is_interrupt(error))
+
+    def _would_break_down(self) -> bool:
+        """Whether an error here ends the client's thread. After that thread's end, an error goes to a caller."""
+        return self.ident == threading.get_ident() and not self._gone
 
     def _apply_effects(self) -> None:
         """Applies the machine's effects."""
@@ -490,7 +494,8 @@ class Driver:
             self.machine.callbacks = []
             self._call_back(callbacks)
         except BaseException:
-            self.machine.callbacks = callbacks + self.machine.callbacks  # a second notice does no harm
+            if self._would_break_down():
+                self.machine.callbacks = callbacks + self.machine.callbacks  # a second notice does no harm
             raise
 
     def _call_back(self, callbacks: list[Callable[[], None]]) -> None:
