@@ -30,8 +30,8 @@ fn ops_of(cluster: &Cluster, key: &str) -> String {
 async fn second_resume_fails_and_sends_nothing_for_the_lock() {
     let (cluster, first, second) = start().await;
     let lock = first.acquire("door").lease(HOUR).resume(1).await.unwrap();
-    for (client, millis) in [(&first, 0), (&second, 1000)] {
-        let error = takes(millis, client.acquire("door").resume(1)).await.unwrap_err();
+    for client in [&first, &second] {
+        let error = takes(1000, client.acquire("door").resume(1)).await.unwrap_err();
         assert!(error.is_already_resumed() && error.kind() == ErrorKind::LeaseLost, "{error}");
         assert!(error.to_string().starts_with("resume \"door\": already resumed"), "{error}");
     }
@@ -238,16 +238,21 @@ async fn dropped_resumed_lock_does_not_refuse_the_next_try() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn resume_of_a_lock_that_the_client_holds_sends_nothing() {
+async fn resume_of_the_own_lock_ends_its_first_guard_before_the_keep() {
     let (cluster, client) = Cluster::start().await;
     let lock = client.acquire("door").lease(HOUR).await.unwrap();
-    let error = client.acquire("door").lease(ms(1000)).resume(1).await.unwrap_err();
-    assert_eq!((error.kind(), error.may_have_happened()), (ErrorKind::InvalidInput, false));
-    assert_eq!(error.to_string(), "resume \"door\": this client holds it already: detach it first");
+    cluster.state().latency = ms(100);
+    let first_guard = async {
+        let loss = lock.lost().await;
+        assert_eq!(ops_of(&cluster, "door"), "A");
+        loss
+    };
+    let resume = client.acquire("door").lease(ms(1000)).resume(1);
+    let (loss, resumed) = tokio::join!(first_guard, resume);
+    assert_eq!(loss.to_string(), "lock \"door\": lost: another call has resumed it");
+    assert_eq!(lock.release().await.unwrap_err().kind(), ErrorKind::LeaseLost);
     sleep(ms(5000)).await;
-    assert_eq!((lock.is_held(), cluster.holder("door"), &*cluster.ops()), (true, Some(1), "A"));
-    lock.detach().unwrap();
-    assert!(client.acquire("door").resume(1).await.unwrap().is_held());
+    assert_eq!((resumed.unwrap().is_held(), cluster.holder("door")), (true, Some(1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -270,10 +275,10 @@ async fn resumed_lock_is_known_after_its_first_grant_is_forgotten() {
     assert_eq!(ops_of(&cluster, "door"), "K");
 }
 
-/// The grant reaches the client before the claim, between the claim and the keep's answer, or never.
+/// The grant reaches the client before the claim, or between the claim and the keep's answer.
 #[tokio::test(start_paused = true)]
 async fn grant_that_arrives_during_a_resume_never_outlasts_its_lease() {
-    for (delay, ops, is_held) in [(50, "A", true), (150, "AK", false)] {
+    for delay in [50, 150] {
         let (cluster, _) = Cluster::start().await;
         let client = cluster.connect(Client::builder("server:1")).await;
         let first = client.acquire("door").lease(HOUR).await.unwrap();
@@ -289,8 +294,8 @@ async fn grant_that_arrives_during_a_resume_never_outlasts_its_lease() {
         };
         let (resumed, ()) = tokio::join!(resume, grant);
         let lock = waiter.await.unwrap().unwrap();
-        assert_eq!((lock.token(), lock.is_held(), resumed.is_ok()), (3, is_held, !is_held));
-        assert_eq!(ops_of(&cluster, "door"), ops);
+        assert_eq!((lock.token(), lock.is_held(), resumed.is_ok()), (3, false, true));
+        assert_eq!(ops_of(&cluster, "door"), "AK");
         drop(first);
     }
 }

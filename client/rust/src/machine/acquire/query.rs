@@ -89,6 +89,7 @@ impl Acquire {
     pub(super) fn query_answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
         match *reply {
             Reply::Kept { token, lease: length } => {
+                // An acquire of this client may have got the lock while the keep was on its way.
                 m.supersede(&self.key, token);
                 m.tokens.insert(token, self.id);
                 self.warn_if_shortened(length, m);

@@ -71,13 +71,11 @@ impl Acquire {
         if let Some(Err(reason)) = self.options.purpose.claim().map(|claim| m.check(claim)) {
             return self.fail(reason, m);
         }
-        // The client may have got the lock while it waited for the claim, or for a connection. After
-        // a keep that may have had an effect, it is too late to refuse.
-        if let Purpose::Resume { token, .. } = self.options.purpose
-            && !self.answer_lost
-            && let Err(refusal) = m.may_resume(&self.key, token)
-        {
-            return self.fail(refusal, m);
+        if let Purpose::Resume { token, .. } = self.options.purpose {
+            if m.has_resumed(&self.key, token) {
+                return self.fail(Error::already_resumed(token), m);
+            }
+            m.supersede(&self.key, token);
         }
         self.is_passing = false;
         let hedged = &mut self.attempt.hedged;

@@ -14,17 +14,13 @@ impl Machine {
         Ok(())
     }
 
-    /// Refuses to resume a lock that this client holds. The keep could shorten the lease on which
-    /// the first guard counts.
-    pub fn may_resume(&mut self, key: &str, token: u64) -> Result<()> {
-        let Some(id) = self.held_grant(key, token) else { return Ok(()) };
-        if self.grant(id).claim().is_some() {
-            return Err(Error::already_resumed(token));
-        }
-        Err(Error::invalid("this client holds it already: detach it first"))
+    /// Whether this client holds the lock as a resumed one. A server may have forgotten its claim.
+    pub(in crate::machine) fn has_resumed(&mut self, key: &str, token: u64) -> bool {
+        self.held_grant(key, token).is_some_and(|id| self.grant(id).claim().is_some())
     }
 
-    /// Ends a lock whose grant has reached this client only after the keep of its resume was sent.
+    /// Ends this client's own guard of a lock that it resumes. The keep could shorten the lease on
+    /// which that guard counts (SPEC.md 13.15).
     pub(in crate::machine) fn supersede(&mut self, key: &str, token: u64) {
         let Some(id) = self.held_grant(key, token) else { return };
         let reason = Error::new(ErrorKind::LeaseLost, "lost: another call has resumed it");
