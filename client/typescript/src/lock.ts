@@ -313,7 +313,10 @@ export class Lock implements AsyncDisposable {
 			const { fastReleases } = this.#driver.machine;
 			// The R of a resumed lock waits for its claim's record, so the next acquire can't follow it (SPEC.md 13.22).
 			const mayBePassed = isFast || this.#grant instanceof ResumedGrant;
-			const delivery = mayBePassed ? new FastRelease(fastReleases, this.#grant, notify) : this.#grant.delivery(notify);
+			const delivery = new FastRelease(fastReleases, this.#grant, notify, mayBePassed);
+			if (!held) {
+				delivery.list(); // the caller hears of the loss without waiting
+			}
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
 		if (held) {

@@ -263,3 +263,39 @@ test("after an outage, a release that is owed goes out before the acquire that w
 	assert.deepEqual([release?.line[0], acquire?.line[0]], ["R", "A"]);
 	assert.equal(release?.conn, acquire?.conn);
 });
+
+test("without the option, a block that has stopped waiting for its release does not make runIfFree skip", async (t) => {
+	let isReleased = false;
+	let acquires = 0;
+	const address = await listen(t, (line) => {
+		if (line.startsWith("R")) {
+			isReleased = acquires > 1;
+			return isReleased ? line : "E R a no-active";
+		}
+		if (!line.startsWith("A")) {
+			return line.startsWith("H") ? "H 1 a:1 keep,ping,resume" : line;
+		}
+		acquires++;
+		return acquires === 1 || isReleased ? `A a ${acquires} 600` : "T a";
+	});
+	await using locks = connect(address, { connectTimeoutMs: 30_000, log: () => {} });
+	await locks.lock("a", () => {});
+	assert.deepEqual(await served(() => locks.runIfFree("a", () => 7)), { outcome: "ran", value: 7 });
+});
+
+test("an unserved try does not wait for a release that is only held up", async () => {
+	const world = new World(1);
+	const holder = world.acquire("a");
+	world.run(5);
+	world.server(1).script = (line, server) => (/^[AR]/.test(line) ? undefined : serve(line, server));
+	const release = new FastRelease(world.machine.fastReleases, holder.grant as Grant, undefined, false);
+	world.act(() => holder.grant?.release(release, world.now));
+	assert.equal(world.machine.fastReleases.of("a"), undefined);
+	world.run(1000);
+	const releases = world.machine.fastReleases.of("a") ?? [];
+	const { call } = world.acquire("a", { wait: -1 });
+	world.run(500);
+	const ending = retryAfterReleases({ error: call.error, conn: call.askedOn, releases }, undefined, assert.fail);
+	await assert.rejects(ending, { unserved: true });
+	assert.deepEqual([releases, release.done], [[release], false]);
+});

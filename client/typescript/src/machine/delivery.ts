@@ -93,7 +93,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 		return this.pending === 0 || this.last?.silent === true;
 	}
 
-	private onTimer(now: number): void {
+	protected onTimer(now: number): void {
 		if (this.done) {
 			this.remind(now);
 		} else if (now >= this.ends) {

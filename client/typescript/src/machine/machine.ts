@@ -318,7 +318,7 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 			return;
 		}
 		// The R of a resumed lock waits for its claim's record, so the next acquire can't follow it (SPEC.md 13.22).
-		const delivery = grant instanceof ResumedGrant ? new FastRelease(this.fastReleases, grant, notify) : grant.delivery(notify);
+		const delivery = new FastRelease(this.fastReleases, grant, notify, grant instanceof ResumedGrant);
 		grant.loseUntilRelease("it was released by its key and token");
 		grant.release(delivery, now);
 		grant.isReleasedByToken = true;

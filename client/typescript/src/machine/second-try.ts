@@ -8,7 +8,7 @@ import { Delivery } from "./delivery.js";
 import type { Grant } from "./grant.js";
 import type * as wire from "./wire.js";
 
-/** The unanswered fast releases of a client. A shared key can have many. */
+/** The unanswered releases of a client that are fast, or held up. A shared key can have many. */
 export class FastReleases {
 	private byKey = new Map<string, Set<FastRelease>>();
 
@@ -63,24 +63,43 @@ export class AwaitableDelivery extends Delivery {
 	}
 }
 
-/** A release whose caller may go on before the answer. */
+/**
+ * A release whose caller may go on before the answer. Without `isFast` the caller waits at first, though a block does so for only a
+ * second. Such a release is listed once it is held up, so that the usual release costs no entry.
+ */
 export class FastRelease extends AwaitableDelivery {
 	private first: Request | undefined;
 	/** The connection on which the first copy was answered `R` or `not-held`. */
 	private confirmedOn: Conn | undefined;
+	private isListed = false;
 
 	constructor(
 		private readonly unanswered: FastReleases,
 		grant: Grant,
 		notify: Notify | undefined,
+		readonly isFast = true,
 	) {
 		super(grant.machine, "R", grant.key, grant.token, grant.conn, notify);
 	}
 
 	override start(now: number, expires?: number): void {
-		this.unanswered.add(this.key, this);
+		if (this.isFast) {
+			this.list();
+		}
 		super.start(now, expires);
 		this.first = this.last?.releases.get(this.key);
+	}
+
+	protected override onTimer(now: number): void {
+		this.list();
+		super.onTimer(now);
+	}
+
+	list(): void {
+		if (!this.isListed) {
+			this.isListed = true;
+			this.unanswered.add(this.key, this);
+		}
 	}
 
 	override answered(request: Request, answer: wire.Answer, now: number): void {
@@ -93,7 +112,7 @@ export class FastRelease extends AwaitableDelivery {
 
 	override end(error?: StileError): boolean {
 		const isOwed = error instanceof UndeliveredError;
-		if (!isOwed) {
+		if (this.isListed && !isOwed) {
 			this.unanswered.delete(this.key, this);
 		}
 		return super.end(error);
@@ -136,6 +155,10 @@ export async function retryAfterReleases<T>(
 	tryOnce: () => Promise<T>,
 ): Promise<T> {
 	if (!(error instanceof NotGrantedError)) {
+		throw error;
+	}
+	// An unserved call takes no key for busy. It waits only in place of a block that did not wait.
+	if (error.unserved && !releases.some(({ isFast }) => isFast)) {
 		throw error;
 	}
 	for (const release of releases) {
