@@ -136,6 +136,8 @@ type once struct {
 	waitEnds time.Time
 	exact    bool // it decides by a record
 	warned   bool // of a clock
+	// sawOwnLock says that the holder at the last look was a lock that this client has released.
+	sawOwnLock bool
 }
 
 // planPeriod sets the end of the period when the key is granted. An aligned period is computed anew,
@@ -178,6 +180,7 @@ func (o *once) checkPeriod(record OnceResult, token uint64) {
 
 // decide returns the lock if the job is to run here, or else why not.
 func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
+	hasTriedLate := false
 	for unserved := false; ; {
 		over := time.Until(o.waitEnds) < time.Millisecond
 		if o.exact {
@@ -185,9 +188,15 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 			if o.exact = !errors.Is(err, errors.ErrUnsupported); o.exact && err != nil {
 				return nil, OnceResult{}, err
 			}
-			if result.Skipped || result.Busy && over {
+			endsAsBusy := result.Busy && over
+			if result.Skipped || endsAsBusy && !o.sawOwnLock {
 				return nil, result, nil
 			}
+			// The client's own released lock never makes the key busy. An acquire follows its release (SPEC.md 13.24).
+			if endsAsBusy && hasTriedLate {
+				return nil, OnceResult{}, &Error{Op: "once", Key: o.key, Outcome: DidNotHappen, Err: ErrTimeout, Unserved: true}
+			}
+			hasTriedLate = over
 		}
 		switch o.Wait = time.Until(o.waitEnds); {
 		case o.Wait < time.Millisecond && unserved:
@@ -223,6 +232,7 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 		}
 		record, ok := parseRecord(h.Value)
 		if !ok {
+			o.c.step(func(m *machine.Machine) { o.sawOwnLock = m.HasReleased(o.key, h.Token) })
 			// Its acquires are too short to count as a long wait.
 			waitsLong := time.Since(o.called) >= machine.LongWait && time.Now().Before(o.waitEnds)
 			if waitsLong && named && !o.logged {

@@ -108,6 +108,24 @@ func TestGivenUpFastReleaseIsNoBusyKey(t *testing.T) {
 	}
 }
 
+func TestOwnReleasedLockIsNoBusyJob(t *testing.T) {
+	for refusals, want := range map[int64]func(OnceResult, error) bool{
+		3:    func(result OnceResult, err error) bool { return result.Ran && err == nil },
+		1000: func(result OnceResult, err error) bool { return !result.Busy && timedOutUnserved(err) },
+	} {
+		virtual(t, func(w *world) {
+			values(w.failingReleases(refusals, refusing))
+			c := w.client("n0:5625", FastRelease())
+			synctest.Wait()
+			check(t, c.Do(bg, "k", noWork))
+			result, err := c.RunOnce(bg, "k", Every(time.Minute), noWork, Wait(-1))
+			if !want(result, err) || w.ms() > 5300 {
+				t.Errorf("after %d refusals, at %d ms: %+v, %v", refusals, w.ms(), result, err)
+			}
+		})
+	}
+}
+
 // grantingLate is a node that refuses the first copy of a release, holds the next acquire until
 // its try has ended, and refuses cancels for a while.
 func (w *world) grantingLate(refusesCancelsFor time.Duration) {

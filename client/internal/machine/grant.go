@@ -233,8 +233,14 @@ func (t *grants) rememberReleased(key string, token uint64) {
 	t.past[token%pastGrants] = grantID{key, token}
 }
 
+// HasReleased reports whether the client has begun the release of this grant of late.
+func (m *Machine) HasReleased(key string, token uint64) bool { return m.grants.wasReleased(key, token) }
+
+func (t *grants) wasReleased(key string, token uint64) bool {
+	return t.past != nil && t.past[token%pastGrants] == grantID{key, token}
+}
+
 // knows reports whether a call has the grant, or had it of late.
 func (t *grants) knows(s *keyState, token uint64) bool {
-	wasReleased := t.past != nil && t.past[token%pastGrants] == grantID{s.key, token}
-	return wasReleased || s.find(token) != nil
+	return t.wasReleased(s.key, token) || s.find(token) != nil
 }

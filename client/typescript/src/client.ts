@@ -732,6 +732,7 @@ export class Client implements AsyncDisposable {
 			warnOfLazyResult: (warning: string) => this.#driver.warnOfLazyResult(key, warning),
 			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
 			holder: () => this.holder(key, { signal }),
+			released: machine.fastReleases.of(bytes)?.map(({ proof }) => BigInt(proof)),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.
 			acquire: (which: string, options: AcquireOptions) =>
 				this.#acquire(

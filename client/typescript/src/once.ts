@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { checkResult } from "./lazy.js";
 import { COUNTED } from "./machine/grant.js";
+import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { CLOCKS_DIFFER_BY, type Every, type Period, periodAt } from "./period.js";
 
@@ -41,6 +42,8 @@ export interface JobHost<L extends JobLock> {
 	warnOfLazyResult(warning: string): void;
 	sleep(ms: number): Promise<void>;
 	holder(): Promise<{ token: bigint; value: string | undefined; expiresInMs: number } | null>;
+	/** The tokens of the key whose release by this client was unanswered at the call. */
+	readonly released?: readonly bigint[] | undefined;
 	acquire(key: string, options: AcquireOptions): Promise<L>;
 	/** Releases a record. */
 	remove(token: bigint): Promise<void>;
@@ -82,6 +85,7 @@ export class Job<L extends JobLock> {
 	async run(): Promise<OnceResult> {
 		const { host } = this;
 		const left = () => this.began + this.waitMs - host.monotonic();
+		let hasTriedLate = false;
 		// Several holders can't be told by one record.
 		while ((this.options.share ?? 1) === 1) {
 			const isLast = left() <= 0;
@@ -103,9 +107,13 @@ export class Job<L extends JobLock> {
 				await host.sleep(record.until.getTime() - host.wall());
 				await host.remove(holder.token); // an outage may have extended its lease
 				this.notBefore = Math.max(this.notBefore, record.until.getTime());
-			} else if (holder && isLast) {
+			} else if (holder && isLast && !host.released?.includes(holder.token)) {
 				return { outcome: "busy" };
+			} else if (holder && hasTriedLate) {
+				// The client's own released lock never makes the key busy. An acquire follows its release (SPEC.md 13.24).
+				throw new NotGrantedError(`once "${this.key}": ${UNCONFIRMED_RELEASE}`, false, true);
 			} else {
+				hasTriedLate = isLast;
 				const lock = await this.take(Math.max(0, Math.min(left(), WAIT)), this.waitMs + host.retryForMs);
 				if (typeof lock === "object") {
 					return await this.runUnder(lock, true);

@@ -299,3 +299,33 @@ test("an unserved try does not wait for a release that is only held up", async (
 	await assert.rejects(ending, { unserved: true });
 	assert.deepEqual([releases, release.done], [[release], false]);
 });
+
+test("the client's own released lock makes no job busy", async (t) => {
+	for (const isConfirmed of [true, false]) {
+		let [acquires, isReleased] = [0, false];
+		const address = await listen(t, (line) => {
+			switch (line.charAt(0)) {
+				case "H":
+					return "H 1 a:1 keep,ping,resume,value";
+				case "A":
+					acquires++;
+					return acquires === 1 || isReleased ? `A a ${acquires} 30` : "T a";
+				case "R":
+					isReleased = isConfirmed && acquires > 1;
+					return isReleased ? line : acquires > 1 ? "E R a forbidden" : "E R a no-active";
+				case "W":
+					return isReleased ? "E W a not-held" : "W a 1 30 1";
+				default:
+					return line.split(" ", 4).join(" ");
+			}
+		});
+		await using locks = connect(address, { fastRelease: true, connectTimeoutMs: 30_000, log: () => {} });
+		await locks.lock("a", () => {});
+		const ending = locks.runOnce("a", 60_000, () => {}, { waitMs: 0 });
+		if (isConfirmed) {
+			assert.deepEqual(await ending, { outcome: "ran" });
+		} else {
+			await assert.rejects(ending, { unserved: true, message: /own release of the key/ });
+		}
+	}
+});

@@ -62,7 +62,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 		machine: DeliveryHost,
 		private readonly op: "R" | "C",
 		protected readonly key: string,
-		private readonly proof: string,
+		readonly proof: string,
 		private origin: Conn | undefined,
 		notify: Notify | undefined,
 	) {

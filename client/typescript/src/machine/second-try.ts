@@ -8,6 +8,8 @@ import { Delivery } from "./delivery.js";
 import type { Grant } from "./grant.js";
 import type * as wire from "./wire.js";
 
+export const UNCONFIRMED_RELEASE = "no server has confirmed this client's own release of the key";
+
 /** The unanswered releases of a client that are fast, or held up. A shared key can have many. */
 export class FastReleases {
 	private byKey = new Map<string, Set<FastRelease>>();
@@ -176,7 +178,7 @@ export async function retryAfterReleases<T>(
 		if (isReleased || !(again instanceof NotGrantedError)) {
 			throw again;
 		}
-		const message = `${again.message}, and no server has confirmed this client's own release of the key`;
+		const message = `${again.message}, and ${UNCONFIRMED_RELEASE}`;
 		throw Object.assign(new NotGrantedError(message, again.mayHaveHappened, true), again, { unserved: true });
 	}
 }
