@@ -140,7 +140,7 @@ public final class StileLock implements AutoCloseable {
         () -> {
           try {
             action.run();
-          } catch (RuntimeException | Error e) {
+          } catch (Throwable e) { // Kotlin's code can throw a checked exception here.
             String message = "an onLost action failed after " + loss.getNow("the loss of its lock");
             log.warnLater("an onLost action failed", message, e);
           }
