@@ -134,7 +134,6 @@ export function defaultName(script = process.argv[1] ?? "", host = hostname(), p
 	return `${program}@${cut(/^[^\s\p{Cc}]+$/u.test(host) ? host : "unknown", room - Buffer.byteLength(program))}:${pid}`;
 }
 
-/** Returns the bytes of a client's name. */
 /** Returns the token's digits. */
 export function toToken(token: bigint | string): string {
 	const digits = String(token);
@@ -144,6 +143,7 @@ export function toToken(token: bigint | string): string {
 	return digits;
 }
 
+/** Returns the bytes of a client's name. */
 export function toName(name: string): string {
 	const bytes = wire.encode(name);
 	if (bytes === undefined || !wire.isName(bytes)) {
