@@ -20,7 +20,10 @@ released_python() {
   mkdir -p "$tree/client"
   find "$1/" -mindepth 1 -maxdepth 1 ! -name client -exec ln -s {} "$tree" \;
   cp -R "$tests" "$tree/client/"
-  "$tool/bin/python" "$root/.ci/released-tests.d/python_moved.py" "$tree/client/python/tests"/*.py
+  # A release with the folder _machine has today's layout already.
+  if [ ! -d "$tests/src/stile_lock/_machine" ]; then
+    "$tool/bin/python" "$root/.ci/released-tests.d/python_moved.py" "$tree/client/python/tests"/*.py
+  fi
   (
     cd "$tree/client/python" &&
       PYTHONPATH=$lib STILED=$root/bin/stiled \
