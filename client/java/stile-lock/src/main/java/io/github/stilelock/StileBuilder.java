@@ -32,7 +32,7 @@ public final class StileBuilder {
 
   private final List<Address> addresses = new ArrayList<>();
   private @Nullable String name;
-  private Duration connectTimeout = Duration.ofSeconds(1);
+  private @Nullable Duration connectTimeout;
   private boolean onlyListed;
   private boolean fastRelease;
   private long maxHoldMillis = Wire.NO_LIMIT;
@@ -184,6 +184,10 @@ public final class StileBuilder {
   /**
    * Sets how long TCP, TLS and the hello may take at one IP address. The default is one second. The
    * name lookup and the suppliers of secret and TLS context have 30 seconds each (SPEC.md 13.2).
+   *
+   * <p>A JVM that has just started needs about a second of CPU time for a TLS handshake. So unless
+   * you set a timeout, the client's own steps of a handshake may take 10 seconds each, until one
+   * handshake has succeeded.
    */
   public StileBuilder connectTimeout(Duration timeout) {
     this.connectTimeout = Duration.ofMillis(Wire.positiveMillis("connectTimeout", timeout));

@@ -1,6 +1,7 @@
 package io.github.stilelock.internal.driver;
 
 import io.github.stilelock.internal.machine.Address;
+import io.github.stilelock.internal.machine.Handshake;
 import io.github.stilelock.internal.machine.Node;
 import io.github.stilelock.internal.machine.Target;
 import java.io.IOException;
@@ -20,6 +21,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
@@ -73,7 +75,8 @@ public final class Dialer {
     }
   }
 
-  Transport open(Address address, Target target, boolean lifeline) throws IOException {
+  Transport open(Address address, Target target, boolean lifeline, Consumer<Handshake> progress)
+      throws IOException {
     SocketChannel channel = SocketChannel.open();
     try {
       channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
@@ -86,9 +89,10 @@ public final class Dialer {
       if (target.tls() == null) {
         return new Transport(channel);
       }
+      progress.accept(Handshake.BEGUN);
       var transport = new TlsTransport(channel, target.tls(), address);
       try {
-        transport.handshake();
+        transport.handshake(progress);
       } catch (IOException e) {
         throw new SSLException("TLS handshake failed: " + e.getMessage(), e);
       }

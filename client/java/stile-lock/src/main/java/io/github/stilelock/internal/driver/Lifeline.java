@@ -136,10 +136,10 @@ final class Lifeline {
   private void connect(Target target, String tie, long now) {
     untriedIps = target.isLast() ? null : target.rest();
     // Other dials that no call waits for have the same time: SPEC.md 13.2.
-    long timeout = all.machine.settings.connectTimeout().toNanos();
+    long timeout = all.machine.settings.connectTimeoutOrDefault().toNanos();
     timer.set(now + (target.isLast() ? Math.max(timeout, MAX_PAUSE) : timeout));
     onWorker(
-        () -> all.dialer.open(node.address, target, true),
+        () -> all.dialer.open(node.address, target, true, step -> {}),
         (opened, at) -> greet(opened, target.secret(), tie, at));
   }
 

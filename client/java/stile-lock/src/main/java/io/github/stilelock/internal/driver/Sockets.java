@@ -2,6 +2,7 @@ package io.github.stilelock.internal.driver;
 
 import io.github.stilelock.internal.machine.Conn;
 import io.github.stilelock.internal.machine.Endpoint;
+import io.github.stilelock.internal.machine.Handshake;
 import io.github.stilelock.internal.machine.Machine;
 import io.github.stilelock.internal.machine.Target;
 import java.io.IOException;
@@ -13,6 +14,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /** The sockets behind the machine's connections. The driver's lock guards them. */
@@ -53,7 +55,9 @@ final class Sockets {
         Target found = dialer.prepare(endpoint.node, driver.workers());
         driver.execute(now -> endpoint.connect(connection, found, now));
       } else {
-        Transport transport = dialer.open(endpoint.address, target, false);
+        Consumer<Handshake> progress =
+            step -> driver.execute(now -> endpoint.handshakeReached(connection, step, now));
+        Transport transport = dialer.open(endpoint.address, target, false, progress);
         driver.execute(now -> register(connection, transport, target.secret(), now));
       }
     } catch (IOException | ExecutionException | InterruptedException | RuntimeException | Error e) {

@@ -1,6 +1,7 @@
 package io.github.stilelock.internal.driver;
 
 import io.github.stilelock.internal.machine.Address;
+import io.github.stilelock.internal.machine.Handshake;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
@@ -31,21 +32,31 @@ final class TlsTransport extends Transport {
   }
 
   /** Completes the handshake. The channel must be in blocking mode. */
-  void handshake() throws IOException {
+  void handshake(Consumer<Handshake> progress) throws IOException {
     var buffer = ByteBuffer.allocate(engine.getSession().getApplicationBufferSize());
     engine.beginHandshake();
     advanceHandshake();
     flush();
+    progress.accept(Handshake.SENT);
+    fill(incoming);
+    progress.accept(Handshake.ANSWERED);
+    // A server says something before the hello only if it is about to close.
+    unwrap(buffer, farewell -> {});
+    flush();
     while (engine.getHandshakeStatus() != HandshakeStatus.NOT_HANDSHAKING) {
-      // A server says something before the hello only if it is about to close.
       read(buffer, farewell -> {});
       flush();
     }
+    progress.accept(Handshake.DONE);
   }
 
   @Override
   void read(ByteBuffer buffer, Consumer<ByteBuffer> receiver) throws IOException {
     fill(incoming);
+    unwrap(buffer, receiver);
+  }
+
+  private void unwrap(ByteBuffer buffer, Consumer<ByteBuffer> receiver) throws IOException {
     incoming.flip();
     while (incoming.hasRemaining() && succeeded(engine.unwrap(incoming, buffer.clear()))) {
       advanceHandshake();

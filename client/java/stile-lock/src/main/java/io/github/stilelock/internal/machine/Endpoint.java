@@ -15,6 +15,9 @@ public final class Endpoint {
   private static final long KEEP_UNLISTED = 30 * SECOND;
   private static final long KEEP_FURTHER = 10 * SECOND;
 
+  /** A server may give a whole handshake no more than this: SPEC.md 11.7. */
+  private static final long COLD_HANDSHAKE = 10 * SECOND;
+
   public final Node node;
   public final Address address;
   final boolean further;
@@ -29,6 +32,11 @@ public final class Endpoint {
   private String failedIps = "";
 
   private @Nullable Conn connection;
+  private @Nullable Handshake handshake;
+
+  /** The dial has the time for a step of a cold handshake, which no call shortens. */
+  private boolean extended;
+
   private boolean dialling;
   private boolean demanded;
   private boolean spare;
@@ -100,8 +108,8 @@ public final class Endpoint {
     }
     if (connection != null) {
       demanded = true;
-      if (connection.target != null) {
-        dialTimeout.setNoLaterThan(now + machine.settings.connectTimeout().toNanos());
+      if (connection.target != null && !extended) {
+        dialTimeout.setNoLaterThan(now + machine.settings.connectTimeoutOrDefault().toNanos());
       }
     } else if (now < backoffUntil) {
       backoff.setNoLaterThan(backoffUntil);
@@ -126,17 +134,48 @@ public final class Endpoint {
     if (next.state() == Conn.State.CLOSED) {
       return;
     }
-    long timeout = machine.settings.connectTimeout().toNanos();
-    boolean patient = !demanded && target.isLast();
-    dialTimeout.set(now + (patient ? Math.max(timeout, RECONNECT_EVERY) : timeout));
+    dialTimeout.set(now + timeFor(target));
+    handshake = null;
+    extended = false;
     connection = next;
     next.target = target;
     machine.effects.dials.add(next);
   }
 
+  private long timeFor(Target target) {
+    long timeout = machine.settings.connectTimeoutOrDefault().toNanos();
+    boolean patient = !demanded && target.isLast();
+    return patient ? Math.max(timeout, RECONNECT_EVERY) : timeout;
+  }
+
+  /**
+   * Notes the next step of a dial's handshake. A cold JVM with a small CPU limit needs seconds for
+   * its own steps. A server that is silent gets no more time for that reason: SPEC.md 13.2.
+   */
+  public void handshakeReached(Conn dial, Handshake step, long now) {
+    if (dial.state() == Conn.State.CLOSED) {
+      return;
+    }
+    handshake = step;
+    boolean cold = !machine.pool.hasShakenHands && machine.settings.connectTimeout() == null;
+    if (cold && step.isClientsWork()) {
+      extended = true;
+      dialTimeout.set(now + COLD_HANDSHAKE);
+    } else if (extended) {
+      extended = false;
+      dialTimeout.set(now + timeFor(requireNonNull(dial.target)));
+    }
+    machine.pool.hasShakenHands |= step == Handshake.DONE;
+  }
+
   private void dialTimedOut(long now) {
-    boolean greeting = requireNonNull(connection).state() == Conn.State.GREETING;
-    connection.fail(greeting ? "connected, but the hello timed out" : "connect timed out", now);
+    if (requireNonNull(connection).state() == Conn.State.GREETING) {
+      connection.fail("connected, but the hello timed out", now);
+    } else if (handshake != null) {
+      connection.fail("connected, but the TLS handshake timed out", now);
+    } else {
+      connection.fail("connect timed out", now);
+    }
   }
 
   void connected(Conn opened, long now) {

@@ -14,6 +14,9 @@ public final class Pool {
   /** How many dials have ended. A call compares it to tell fresh failures from old ones. */
   long dialsEnded;
 
+  /** Whether a TLS handshake has succeeded, so that the JVM has loaded the code for the next. */
+  boolean hasShakenHands;
+
   final Redirect redirect;
   private int cursor;
 

@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  * @param name the bytes of the name in the hello
  * @param onlyListed whether to refuse redirects to other addresses
  * @param retryFor how long an acquire looks for an active server; null for the rule of SPEC.md 13.7
- * @param connectTimeout the time for TCP, TLS and the hello of one IP address
+ * @param connectTimeout the time for TCP, TLS and the hello of one IP address; null for the default
  * @param maxHoldMillis the default of the longest hold, or {@link Wire#NO_LIMIT}
  * @param freeAfterExitMillis the delay of SPEC.md 13.29, or {@link #OFF}
  * @param isDefaultName tells whether a name is this process's default name
@@ -22,7 +22,7 @@ public record Settings(
     String name,
     boolean onlyListed,
     @Nullable Duration retryFor,
-    Duration connectTimeout,
+    @Nullable Duration connectTimeout,
     long maxHoldMillis,
     long freeAfterExitMillis,
     Predicate<String> isDefaultName) {
@@ -30,6 +30,10 @@ public record Settings(
 
   public boolean isTied() {
     return freeAfterExitMillis != OFF;
+  }
+
+  public Duration connectTimeoutOrDefault() {
+    return connectTimeout != null ? connectTimeout : Duration.ofSeconds(1);
   }
 
   public Duration retryForOrDefault() {

@@ -38,6 +38,9 @@ final class World {
   /** How many IP addresses each name has. */
   int ips = 1;
 
+  /** How long each step of a TLS handshake takes. Without TLS there are none. */
+  List<Long> handshakeMillis = List.of();
+
   /** How much longer the requests of a connection take. */
   ToLongFunction<Conn> lagMillis = connection -> 0;
 
@@ -56,6 +59,11 @@ final class World {
   }
 
   World(int listed, long connectMillis, long maxHoldMillis) {
+    this(listed, Duration.ofMillis(connectMillis), maxHoldMillis);
+  }
+
+  /** The timeout is null for the default. */
+  World(int listed, Duration connectTimeout, long maxHoldMillis) {
     for (int i = 1; i <= 3; i++) {
       servers.add(new Server(Address.parse("10.0.0." + i + ":5625")));
     }
@@ -66,7 +74,7 @@ final class World {
             "test",
             false,
             null,
-            Duration.ofMillis(connectMillis),
+            connectTimeout,
             maxHoldMillis,
             Settings.OFF,
             "me"::equals);
@@ -129,7 +137,13 @@ final class World {
 
   private void dial(Conn connection) {
     if (connection.target != null) {
-      later(latencyMillis, () -> serverOf(connection).accept(connection));
+      long at = latencyMillis;
+      for (int i = 0; !handshakeMillis.isEmpty() && i < Handshake.values().length; i++) {
+        Handshake step = Handshake.values()[i];
+        later(at, () -> connection.endpoint.handshakeReached(connection, step, now));
+        at += step == Handshake.DONE ? 0 : handshakeMillis.get(i);
+      }
+      later(at, () -> serverOf(connection).accept(connection));
       return;
     }
     var target = new Target(IntStream.rangeClosed(1, ips).mapToObj(World::ip).toList(), "", null);
