@@ -99,6 +99,17 @@ def test_renewals_that_shrink_do_not_change_the_named_lease() -> None:
     assert grant.why.endswith("(the lease was 10 s)")
 
 
+def test_a_lease_that_ran_out_names_the_addresses_without_a_connection() -> None:
+    world = World("s1:1", "s2:1")
+    grant = world.hold(lease=9, renews=True)
+    world.servers["s1:1"].on["K"] = None
+    world.servers["s2:1"].up = False
+    world.servers["s2:1"].conns[0].fail("connection reset", world.now)
+    causes = "(the lease was 9 s); not connected (s2:1: connection refused)"
+    world.run(10)
+    assert grant.why == f"its lease ended before it was renewed {causes}"
+
+
 def test_an_http_port_is_named() -> None:
     world = World("s1:1")
     world.servers["s1:1"].on["H"] = "HTTP/1.1 400 Bad Request\r"

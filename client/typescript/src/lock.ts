@@ -13,7 +13,6 @@ import type { Grant } from "./machine/grant.js";
 import { Keep } from "./machine/keep.js";
 import type { Entry } from "./machine/list.js";
 import { FastRelease } from "./machine/second-try.js";
-import { withLength } from "./machine/shortened.js";
 import { toLease, toValue } from "./options.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
@@ -43,7 +42,7 @@ class Loss {
 
 	/** `thrown` has the cause if the client has failed. */
 	tell(grant: Grant, thrown: { cause: unknown } | undefined): void {
-		const why = grant.why || withLength("its lease is about to end", grant.wholeLeaseMs);
+		const why = grant.why || grant.explain("its lease is about to end");
 		this.reason = Object.assign(new LeaseLostError(`${grant.name} was lost: ${why}`), thrown);
 		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);

@@ -69,6 +69,16 @@ test("renewals that shrink do not change the named lease", () => {
 	assert.match(caller.grant?.why ?? "", /\(the lease was 10000 ms\)/);
 });
 
+test("a lease that ran out names the addresses without a connection", () => {
+	const world = new World(2);
+	const caller = world.acquire("door", { lease: 9000, renews: true });
+	world.run(10);
+	world.server(1).script = but("K", () => undefined);
+	world.server(2).down();
+	world.run(10_000);
+	assert.match(caller.grant?.why ?? "", /\(the lease was 9000 ms\); not connected \([^ ;]+: connection refused\)$/);
+});
+
 test("an HTTP port is named", () => {
 	const world = new World(1, {}, (server) => {
 		server.script = () => "HTTP/1.1 400 Bad Request\r";

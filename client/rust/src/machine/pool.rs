@@ -159,6 +159,19 @@ impl Pool {
         }
     }
 
+    /// Returns the end of the message for a lease that ran out: why addresses have no connection.
+    pub fn outage(&self) -> String {
+        let mut reasons: BTreeMap<_, _> = self.regular().map(|e| (&e.address, e.state())).collect();
+        for endpoint in self.regular().filter(|endpoint| endpoint.live().is_some()) {
+            reasons.remove(&endpoint.address);
+        }
+        if reasons.is_empty() {
+            return String::new();
+        }
+        let reasons = reasons.iter().map(|(address, reason)| format!("{address}: {reason}"));
+        format!("; not connected ({})", reasons.collect::<Vec<_>>().join("; "))
+    }
+
     /// Lists the state of each address for an error message. `notes` are a call's own findings.
     pub fn describe(&self, notes: &BTreeMap<Address, String>) -> String {
         let mut states = BTreeMap::new();

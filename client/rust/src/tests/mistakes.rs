@@ -87,6 +87,19 @@ async fn renewals_that_shrink_do_not_change_the_named_lease() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lease_that_ran_out_names_why_there_is_no_connection() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(ms(3000)).await.unwrap();
+    cluster.kill_all();
+    sleep(ms(4000)).await;
+    let error = lock.release().await.unwrap_err().to_string();
+    assert!(
+        error.contains("(the lease was 3s); not connected (server:1: connection refused"),
+        "{error}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn http_port_is_named() {
     let (cluster, _client) = granting_a_minute().await;
     cluster.say(1, "HTTP/1.1 400 Bad Request\r");

@@ -4,7 +4,6 @@ import { LeaseLostError } from "../errors.js";
 import type { Conn, Request } from "./conn.js";
 import type { ClaimRecord, Delivery } from "./delivery.js";
 import { CLOSED, Grant } from "./grant.js";
-import { withLength } from "./shortened.js";
 import * as wire from "./wire.js";
 
 const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token
@@ -45,13 +44,13 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	override check(now: number): boolean {
 		super.check(now);
 		if (!this.claim.check(now)) {
-			this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
+			this.lose(this.explain(CLAIM_LOST));
 		}
 		return this.held;
 	}
 
 	private claimLost(): void {
-		this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
+		this.lose(this.explain(CLAIM_LOST));
 		this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
 	}
 
@@ -63,7 +62,7 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	/** The claim outlasts the release, because the next caller could renew the lock until then. */
 	override release(delivery: Delivery, now: number): void {
 		if (!this.claim.check(now)) {
-			this.lose(withLength(CLAIM_LOST, this.wholeLeaseMs));
+			this.lose(this.explain(CLAIM_LOST));
 			this.machine.unreleased.delete(this);
 			delivery.end(new LeaseLostError(`${this.name} was lost: ${this.why}`));
 			return;

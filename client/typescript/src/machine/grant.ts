@@ -188,9 +188,14 @@ export class Grant implements RenewedGrant {
 			this.loseUntilRelease(why);
 		}
 		if (now >= this.expires) {
-			this.lose(withLength("its lease ended before it was renewed", this.wholeLeaseMs));
+			this.lose(this.explain("its lease ended before it was renewed"));
 		}
 		return this.held;
+	}
+
+	/** Adds the usual causes of a lease that runs out: its length, and failed connections (SPEC.md 13.33). */
+	explain(why: string): string {
+		return withLength(why, this.wholeLeaseMs) + this.machine.pool.outage();
 	}
 
 	lose(why: string): void {

@@ -144,6 +144,15 @@ export class Pool {
 		return this.endpoints.some(refuses) && !this.endpoints.some(({ conn }) => conn?.live);
 	}
 
+	/** Ends the message for a lease that ran out: why addresses have no connection. */
+	outage(): string {
+		const live = new Set(this.endpoints.filter(({ conn }) => conn?.live).map(({ address }) => address.id));
+		const down = this.endpoints.filter(({ address }) => !live.has(address.id));
+		const states = new Map(down.map(({ address, state }) => [address.text, state]));
+		const reasons = [...states].map(([address, reason]) => `${address}: ${reason}`).join("; ");
+		return reasons ? `; not connected (${reasons})` : "";
+	}
+
 	/** Lists the state of each address, for an error message. */
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const states = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));

@@ -8,7 +8,6 @@ from .conn import Conn
 from .delivery import CLAIM_LOST, Delivery
 from .grant import Grant
 from .keep import Keep
-from .shortened import with_length
 
 MAX_PREFIX = 226  # leaves room for the longest token
 
@@ -45,13 +44,13 @@ class Resumed(Grant):
     def check(self, now: float) -> bool:
         if super().check(now) and not self.claim.check(now):
             self._unclaimed = True
-            self.end(with_length(CLAIM_LOST, self.whole_lease))
+            self.end(self._explain(CLAIM_LOST))
         return self.held
 
     def why_not_held(self) -> str:
         if self.why or self.claim.held:
             return super().why_not_held()
-        return with_length(CLAIM_LOST, self.whole_lease)
+        return self._explain(CLAIM_LOST)
 
     def may_send(self, now: float) -> bool:
         return not self._unclaimed and now < self.claim.expires

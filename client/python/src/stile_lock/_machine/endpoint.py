@@ -14,6 +14,7 @@ RECONNECT_EVERY = 3.0  # between tries to connect in the background
 CONNECT_TIMEOUT = 1.0
 RETRY_MIN, RETRY_MAX = 0.005, 0.25
 KEEP_UNLISTED = 30.0
+CONNECTED = "connected"  # Endpoint.why, from the answer to the hello until the connection ends
 
 
 def retry_pause(failures: int) -> float:
@@ -159,7 +160,7 @@ class Endpoint:
 
     def serves(self, conn: Conn, now: float) -> None:
         """Puts a connection whose hello was answered to use."""
-        self._good_ip, self.why = self._ips[0], "connected"
+        self._good_ip, self.why = self._ips[0], CONNECTED
         self._end_try(now)
         self._opened(conn, now)
 

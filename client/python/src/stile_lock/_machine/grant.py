@@ -86,7 +86,7 @@ class Grant(Renewed):
                 self.machine.log(
                     logging.WARNING, "lock %s was dropped without a release: its lease ran out", wire.show(self.key)
                 )
-            self.end(with_length("its lease ended before it was renewed", self.whole_lease))
+            self.end(self._explain("its lease ended before it was renewed"))
         return self.held
 
     def end(self, why: str) -> None:
@@ -166,7 +166,11 @@ class Grant(Renewed):
 
     def why_not_held(self) -> str:
         """The caller's thread may notice a loss before the client's thread does."""
-        return self.why or with_length("its lease is about to end", self.whole_lease)
+        return self.why or self._explain("its lease is about to end")
+
+    def _explain(self, why: str) -> str:
+        """Adds the usual causes of a lease that runs out: its length, and failed connections (SPEC.md 13.33)."""
+        return with_length(why, self.whole_lease) + self.machine.pool.outage()
 
     def client_closes(self, now: float) -> None:
         """Reports the lock as lost, unless its job is done and the record is on its way (SPEC.md 13.23, 13.31)."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from .address import Address
 from .conn import SECRET_REFUSED, Conn
-from .endpoint import Endpoint, EndpointHost
+from .endpoint import CONNECTED, Endpoint, EndpointHost
 from .further import Annex
 from .redirect import FORWARD_ADVICE, Redirect, target_of, why_unusable
 
@@ -39,6 +39,13 @@ class Pool:
                 text = f"redirects to {last.to}, but the client can't use that redirect: {why}"
                 all_of_them[last.sender] = f"{text}. {FORWARD_ADVICE}"
         return "; ".join(f"{address}: {reason}" for address, reason in all_of_them.items())
+
+    def outage(self) -> str:
+        """Ends the message for a lease that ran out: why addresses have no connection. Any thread may call it."""
+        states = [(e.address.text, e.why) for e in self.endpoints.copy()]
+        down = {address: why for address, why in states if (address, CONNECTED) not in states}
+        reasons = "; ".join(f"{address}: {why}" for address, why in down.items())
+        return f"; not connected ({reasons})" if reasons else ""
 
     def refuses_secret(self) -> bool:
         return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)

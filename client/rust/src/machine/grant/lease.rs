@@ -56,9 +56,10 @@ impl Grant {
         }
         if m.now >= self.lost_at() {
             self.give_up_record(m);
-            let length = self.whole_lease;
-            let reason =
-                format!("lost: the lease was not renewed in time (the lease was {length:?})");
+            let (length, outage) = (self.whole_lease, m.pool.outage());
+            let reason = format!(
+                "lost: the lease was not renewed in time (the lease was {length:?}){outage}"
+            );
             self.lose(Error::new(ErrorKind::LeaseLost, reason), m);
         }
         if let Some(claim) = self.claim().filter(|_| self.lost.is_none())
