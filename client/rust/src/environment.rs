@@ -10,6 +10,8 @@ use std::time::Duration;
 use crate::driver::secret;
 use crate::{Error, Result, misspelt};
 
+const TLS_FILES: [&str; 3] = ["STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"];
+
 /// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
 #[derive(Clone)]
 pub(crate) struct Environment(BTreeMap<String, OsString>);
@@ -98,8 +100,18 @@ impl Environment {
             Some("false" | "0" | "no") | None => false,
             Some(_) => return Err(invalid("STILE_TLS", "expected true, 1, yes, false, 0 or no")),
         };
-        let mut files = ["STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"].into_iter();
+        let mut files = TLS_FILES.into_iter();
         Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))
+    }
+
+    /// Returns a reader of the TLS files, unless there are none or one is a pipe, which can be read
+    /// only once.
+    #[cfg(feature = "tls")]
+    pub fn tls_reader(self, asking: &'static str) -> Option<crate::driver::tls::Reader> {
+        let paths = TLS_FILES.iter().filter_map(|name| self.0.get(*name));
+        let paths: Vec<_> = paths.map(PathBuf::from).collect();
+        let can_reload = !paths.is_empty() && paths.iter().all(|path| path.is_file());
+        can_reload.then(|| Box::new(move || self.tls_config(asking)) as _)
     }
 
     /// Makes the configuration that the variable `asking` asks for.

@@ -24,6 +24,8 @@ pub mod queue;
 pub mod secret;
 pub mod shared;
 mod socket;
+#[cfg(feature = "tls")]
+pub mod tls;
 pub mod transport;
 mod unless;
 

@@ -16,10 +16,12 @@ use tokio::time::timeout;
 
 use super::queue::{Spawn, describe_panic, spawn_thread};
 use super::secret::Secret;
+#[cfg(feature = "tls")]
+use super::tls::Tls;
 use crate::machine::Plan;
 use crate::machine::address::Address;
 
-/// The limit for a lookup, and for loading the secret.
+/// The limit for a lookup, and for loading the secret or the TLS files.
 const PREPARE_FOR: Duration = Duration::from_secs(30);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
@@ -110,7 +112,9 @@ async fn detached<T: Send + 'static>(
 pub(crate) struct Tcp {
     pub secret: Option<Secret>,
     #[cfg(feature = "tls")]
-    pub tls: Option<tokio_rustls::TlsConnector>,
+    pub tls: Option<Arc<Tls>>,
+    #[cfg(feature = "tls")]
+    reloads: Arc<Jobs<()>>,
     secrets: Arc<Jobs<Vec<u8>>>,
     lookups: Arc<Jobs<Vec<SocketAddr>>>,
 }
@@ -118,10 +122,29 @@ pub(crate) struct Tcp {
 impl Tcp {
     /// Returns a copy for a new client, which shares no jobs with the builder's other clients.
     pub fn for_client(&self) -> Self {
-        Self { secrets: Arc::default(), lookups: Arc::default(), ..self.clone() }
+        Self {
+            secret: self.secret.clone(),
+            #[cfg(feature = "tls")]
+            tls: self.tls.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// While a file is invalid, as in the middle of its renewal, dials go on with the old content.
+    #[cfg(feature = "tls")]
+    async fn reload_tls(&self) {
+        let Some(tls) = self.tls.as_ref().filter(|tls| tls.reloads()) else { return };
+        let shared = Arc::clone(tls);
+        let reload = move || shared.reload().map_err(io::Error::other);
+        let reloaded = self.reloads.run("read the TLS files again", reload).await;
+        if let Err(error) = reloaded {
+            tls.warn(error.to_string());
+        }
     }
 
     async fn plan(self, Address { host, port }: Address, listed: bool) -> io::Result<Plan> {
+        #[cfg(feature = "tls")]
+        self.reload_tls().await;
         #[cfg(feature = "tls")]
         let listed = listed || self.tls.is_some();
         // Without TLS, a redirect could lead the secret to anybody (SPEC.md 13.9).
@@ -154,7 +177,7 @@ impl Tcp {
         if let Some(tls) = &self.tls {
             let name = address.host.try_into().map_err(io::Error::other)?;
             let failed = |error| io::Error::other(format!("TLS handshake failed: {error}"));
-            let tls = tls.clone();
+            let tls = tls.connector();
             let handshake = on_other_thread(async move { tls.connect(name, stream).await });
             return Ok(Box::new(handshake.await.map_err(failed)?));
         }

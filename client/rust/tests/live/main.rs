@@ -10,6 +10,7 @@ mod exit;
 mod fence;
 mod programs;
 mod release_token;
+mod renewed_certificate;
 mod runtimes;
 mod security;
 mod support;
