@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -50,6 +52,25 @@ func (c *commits) waitFor(ctx context.Context, pos uint64) bool {
 	}
 	return true
 }
+
+// awaitLastCommit waits a moment for the changes that the connections have left when they closed. A grant
+// that nobody got is undone then (SPEC.md 6.5), and would be back after a restart if only the grant were on disk.
+func (n *Node) awaitLastCommit(ctx context.Context) {
+	log := n.commits.log.Load()
+	if log == nil || !n.sync || ctx.Err() != nil {
+		return
+	}
+	soon, cancel := context.WithTimeout(ctx, lastCommitWithin)
+	defer cancel()
+	committed := n.commits.waitFor(soon, log.Pos())
+	if !committed {
+		n.cfg.Log.Warn("stopping before the last changes are committed",
+			slog.String("hint", "a lock that no client got may stay held until its lease ends; check the disk and the other nodes"))
+	}
+}
+
+// lastCommitWithin bounds a stop when the disk hangs or no majority answers.
+const lastCommitWithin = time.Second
 
 // await lists a connection with answers that wait. Called with the lock of its outbound held.
 func (c *commits) await(waiting *conn) {

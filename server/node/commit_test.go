@@ -150,3 +150,32 @@ func TestNoGrantFollowsTheGoodbye(t *testing.T) {
 		next.hear("A a 4 30")
 	})
 }
+
+// A grant that nobody got is undone when its connection closes. The node must not end before the disk has
+// the undo as well, but a disk that hangs must not keep it.
+func TestShutdownAwaitsTheUndoOfUnsentGrants(t *testing.T) {
+	for diskTakes, want := range map[time.Duration]time.Duration{0: 0, 300 * time.Millisecond: 300 * time.Millisecond, time.Hour: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			n, log := clusterNode(t)
+			c := talkTo(t, n)
+			c.say("A a 0 30")
+			granted, began := log.Pos(), time.Now()
+			stopped := make(chan time.Duration, 1)
+			go func() {
+				_ = n.Shutdown(t.Context())
+				stopped <- time.Since(began)
+			}()
+			synctest.Wait()
+			if log.Pos() == granted {
+				t.Fatal("the grant was not undone")
+			}
+			n.Table().Committed(granted)
+			time.Sleep(diskTakes)
+			n.Table().Committed(log.Pos())
+			took := <-stopped
+			if took != want {
+				t.Errorf("the undo takes %v, and the stop %v; want %v", diskTakes, took, want)
+			}
+		})
+	}
+}

@@ -217,7 +217,7 @@ func New(cfg Config) *Node {
 // Shutdown stops the node: it accepts no more connections, answers all waiting clients
 // (with the address of the active node if there is another, else with `stopping`), writes
 // all answers and closes the connections. Locks are not released. Shutdown returns when
-// all connections are closed. When ctx ends first, it resets those that are left, and
+// all connections are closed, and their changes are committed or a second has passed. When ctx ends first, it resets those that are left, and
 // returns the context's error.
 func (n *Node) Shutdown(ctx context.Context) error {
 	if n.stopping.Swap(true) {
@@ -246,6 +246,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}()
 	select {
 	case <-closed:
+		n.awaitLastCommit(ctx)
 		return nil
 	case <-ctx.Done():
 		if n.limits.Empty() {
