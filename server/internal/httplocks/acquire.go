@@ -37,7 +37,7 @@ func (c *call) acquire() {
 	// After a pause, this node may read a request that its caller has long repeated elsewhere. The nonce may be forgotten by
 	// now (SPEC.md 9.7), so the request would take a lock that nobody releases. net/http notices the hang-up too late for that.
 	if hasHungUp(connOf(c.r)) {
-		c.fail(problemOf(protocol.CodeStopping, "")) // the caller does not read this
+		c.fail(problemOf(protocol.CodeStopping, ""))
 		return
 	}
 	q := &acquire{call: c, until: time.Now().Add(c.wait)}
@@ -58,7 +58,7 @@ func (c *call) acquire() {
 	switch {
 	case p == nil && c.isAwaited() && c.respond(g):
 		return
-	case p == nil: // the caller has gone, and does not read this
+	case p == nil: // the caller has hung up
 		q.unsettled = true
 		c.fail(problemOf(protocol.CodeStopping, ""))
 	case p.code == protocol.CodeNoActive && errors.Is(context.Cause(ctx), errPollOver):

@@ -6,8 +6,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stile-lock/stile/server/internal/proxyproto"
 )
@@ -68,5 +70,56 @@ func TestARequestOfACallerThatHasGoneTakesNoLock(t *testing.T) {
 			_ = response.Body.Close()
 			w.wantTable(held, 0)
 		})
+	}
+}
+
+// A caller that has closed only its sending side reads the refusal, which must not blame the node.
+func TestACallerThatHalfClosesIsToldSo(t *testing.T) {
+	tcp := socket(t, "close")
+	run(t, func(w *world) {
+		ours, theirs := net.Pipe()
+		defer func() { _ = ours.Close() }()
+		w.accepts <- layer{theirs, tcp}
+		_, _ = io.WriteString(ours, "POST /v1/locks/k HTTP/1.1\r\nHost: lock1\r\n\r\n")
+		wantHalfClosed(t, ours)
+	})
+}
+
+// sendsOnly is the node's end of a connection whose input ends after a request.
+type sendsOnly struct {
+	net.Conn
+	input io.Reader
+}
+
+func (c sendsOnly) Read(p []byte) (int, error) { return c.input.Read(p) }
+
+// Here net/http notices the end of the input, after the request has begun to wait.
+func TestAWaiterThatHalfClosesIsToldSo(t *testing.T) {
+	for _, request := range []string{"POST /v1/locks/k?wait=60", "GET /v1/locks/k?wait=60&after=1"} {
+		run(t, func(w *world) {
+			w.send("POST /v1/locks/k").want("200")
+			ours, theirs := net.Pipe()
+			defer func() { _ = ours.Close() }()
+			input, sending := io.Pipe()
+			w.accepts <- sendsOnly{theirs, input}
+			_, _ = io.WriteString(sending, request+" HTTP/1.1\r\nHost: lock1\r\n\r\n")
+			synctest.Wait()
+			_ = sending.Close()
+			wantHalfClosed(t, ours)
+			w.wantTable(1, 0)
+		})
+	}
+}
+
+func wantHalfClosed(t *testing.T, nc net.Conn) {
+	t.Helper()
+	response, err := http.ReadResponse(bufio.NewReader(nc), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, _ := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(body), "closed its sending side") {
+		t.Errorf("the response is %s: %s", response.Status, body)
 	}
 }

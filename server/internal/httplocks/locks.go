@@ -131,7 +131,15 @@ func (c *call) respond(v any) (delivered bool) {
 	return writeJSON(c.w, http.StatusOK, "application/json", v)
 }
 
+// halfClosed is for a caller that looks as if it had hung up, but still reads, as nc -N and socat do.
+const halfClosed = "the caller has closed its sending side of the connection, which counts as a hang-up: keep the connection open until the response has arrived"
+
 func (c *call) fail(p *problem) {
+	unserved := p.code == protocol.CodeStopping || p.code == protocol.CodeNoActive
+	endsAtHangUp := c.r.Method != http.MethodDelete && c.r.URL.Path != readyPath
+	if unserved && endsAtHangUp && !c.isAwaited() {
+		p.Detail = halfClosed
+	}
 	p.subject = c.subject()
 	p.write(c.w)
 }
