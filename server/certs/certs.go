@@ -137,6 +137,7 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		}
 		l.expiries = addFirstExpiry(l.expiries, "--tls-ca", f.CA, all, now)
 	}
+	l.expiries = addChainExpiry(l.expiries, f.Cert, neededIssuers(&cert, ca, now))
 	if f.Host != "" {
 		if err := f.checkPeers(&cert, clients, ca); err != nil {
 			return nil, err
@@ -196,16 +197,18 @@ func hosts(leaf *x509.Certificate) string {
 // Without that, a mistake would show at a failover.
 func (f *Files) checkPeers(cert *tls.Certificate, clientCA, ca *x509.CertPool) error {
 	opts := x509.VerifyOptions{Roots: ca, Intermediates: x509.NewCertPool()}
-	for _, der := range cert.Certificate[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			opts.Intermediates.AddCert(c)
-		}
+	for _, c := range sentIssuers(cert) {
+		opts.Intermediates.AddCert(c)
 	}
 	if err := cert.Leaf.VerifyHostname(f.Host); err != nil {
 		return fmt.Errorf("--tls-cert %s: the peers dial this node as %s, and would refuse this certificate: %w; add the host to its subject alternative names", f.Cert, f.Host, err)
 	}
 	opts.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	if _, err := cert.Leaf.Verify(opts); err != nil {
+		invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+		if ok && invalid.Reason == x509.Expired {
+			return fmt.Errorf("--tls-cert %s: peers that dial this node would refuse this certificate because of its CA %q: %w; renew the CA's certificate, or set the clock", f.Cert, invalid.Cert.Subject, err)
+		}
 		return fmt.Errorf("--tls-cert %s: peers that dial this node would refuse this certificate: %w; add its authority to --tls-ca, or to --tls-client-ca if --tls-ca is not set", f.Cert, err)
 	}
 	if clientCA == nil {

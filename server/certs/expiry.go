@@ -11,21 +11,26 @@ import (
 
 // Expiry is when a certificate that this node needs expires.
 type Expiry struct {
-	Which string // Node or Authority
+	Which string // Node, Chain or Authority
 	Flag  string // the setting with the file
 	File  string
 	At    time.Time
 	// NoClientsFrom is the time from which no client can connect: for Node the same as At, for
-	// Authority when the last one in --tls-client-ca expires. Zero: clients need no certificate.
+	// Authority when the last one in --tls-client-ca expires. Zero: clients need no certificate,
+	// or the certificate is of the Chain, which some clients may do without.
 	NoClientsFrom time.Time
 	// Lifetime is the whole time for which the certificate is valid; 0 if that is unknown.
 	Lifetime time.Duration
+	// Subject names the certificate of a CA.
+	Subject string
 }
 
 // The certificates that an Expiry can be of.
 const (
 	// Node is this node's own certificate.
 	Node = "node"
+	// Chain is the first to expire of the CA certificates that this node sends, and that clients need.
+	Chain = "chain"
 	// Authority is one that this node trusts: the one that expires first.
 	Authority = "authority"
 )
@@ -54,12 +59,26 @@ func (e Expiry) Problem(now time.Time) string {
 		return fmt.Sprintf("the certificate in %s expired at %s: clients and peers refuse new connections; replace the file", e.File, at)
 	case e.Which == Node:
 		return fmt.Sprintf("the certificate in %s expires at %s: replace the file", e.File, at)
+	case e.Which == Chain && e.expired(now):
+		return fmt.Sprintf("the CA certificate %q in %s expired at %s: clients and peers that need it refuse new connections; %s", e.Subject, e.File, at, renewChain)
+	case e.Which == Chain:
+		return fmt.Sprintf("the CA certificate %q in %s expires at %s: %s", e.Subject, e.File, at, renewChain)
 	case e.NoClients(now):
 		return fmt.Sprintf("all authorities in --tls-client-ca have expired, the last at %s: no client can connect; add a new one to the file", e.NoClientsFrom.UTC().Format(time.RFC3339))
 	case e.expired(now):
-		return fmt.Sprintf("an authority in %s (%s) expired at %s: its certificates are refused; replace or remove it", e.File, e.Flag, at)
+		return fmt.Sprintf("an authority in %s (%s) expired at %s: its certificates are refused; replace or remove it%s", e.File, e.Flag, at, e.named())
 	}
-	return fmt.Sprintf("an authority in %s (%s) expires at %s: add its successor to the file, then replace the certificates that it has issued", e.File, e.Flag, at)
+	return fmt.Sprintf("an authority in %s (%s) expires at %s: add its successor to the file, then replace the certificates that it has issued%s", e.File, e.Flag, at, e.named())
+}
+
+const renewChain = "replace the file with a renewed chain, or remove this certificate if no client needs it"
+
+// named tells an authority from the others in its file.
+func (e Expiry) named() string {
+	if e.Subject == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (the authority is %q)", e.Subject)
 }
 
 // warningPeriod is how long before the certificate expires there are warnings.
@@ -82,6 +101,15 @@ func (e Expiry) NoClients(now time.Time) bool {
 // Expiries are those of the files as of the latest Reload, the node's own certificate first.
 func (c *Certs) Expiries() []Expiry { return c.now.Load().expiries }
 
+// addChainExpiry adds the expiry of the issuer that expires first, if there is an issuer.
+func addChainExpiry(expiries []Expiry, file string, issuers []*x509.Certificate) []Expiry {
+	if len(issuers) == 0 {
+		return expiries
+	}
+	first := slices.MinFunc(issuers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	return append(expiries, Expiry{Which: Chain, Flag: "--tls-cert", File: file, At: first.NotAfter, Lifetime: lifetimeOf(first), Subject: first.Subject.String()})
+}
+
 // addFirstExpiry adds the expiry of the authority that expires first. Those that have expired
 // before are ignored, unless there are no others.
 func addFirstExpiry(expiries []Expiry, flag, file string, authorities []*x509.Certificate, now time.Time) []Expiry {
@@ -89,7 +117,7 @@ func addFirstExpiry(expiries []Expiry, flag, file string, authorities []*x509.Ce
 	for _, a := range authorities {
 		switch e := a.NotAfter; {
 		case first.At.IsZero(), first.expired(now) && e.After(first.At), now.Before(e) && e.Before(first.At):
-			first.At, first.Lifetime = e, lifetimeOf(a)
+			first.At, first.Lifetime, first.Subject = e, lifetimeOf(a), a.Subject.String()
 		}
 	}
 	if flag == clientCA {

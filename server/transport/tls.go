@@ -44,6 +44,9 @@ func fixPeerCertificate(err error, host string) string {
 	var name x509.HostnameError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		if invalid.Cert != nil && invalid.Cert.IsCA {
+			return fmt.Sprintf("the CA certificate %q has expired, or is not valid yet, or a clock is wrong: replace the file on that node, or this node's CA file", invalid.Cert.Subject)
+		}
 		return "it has expired, or is not valid yet, or a clock is wrong: replace the file on that node"
 	case errors.As(err, &name):
 		return "it must be for " + host + ", by which this node dials the peer"
@@ -55,7 +58,7 @@ func fixPeerCertificate(err error, host string) string {
 // with a TLS alert.
 func fixOwnCertificate(err error) string {
 	if strings.Contains(err.Error(), "expired certificate") {
-		return "--tls-cert has expired, or is not valid yet, or a clock is wrong: replace the file"
+		return "--tls-cert has expired, or is not valid yet, or a clock is wrong: replace the file, including the CA certificates in it"
 	}
 	return "the authority of --tls-cert must be in the peer's --tls-client-ca"
 }

@@ -162,6 +162,11 @@ func TestTLSEnded(t *testing.T) {
 	if said := fixPeerCertificate(name, "n1"); !strings.Contains(said, "must be for n1") || strings.Contains(said, "authority") {
 		t.Errorf("for another host: %s", said)
 	}
+	issuing := &x509.Certificate{IsCA: true}
+	issuing.Subject.CommonName = "issuing"
+	if said := fixPeerCertificate(x509.CertificateInvalidError{Cert: issuing, Reason: x509.Expired}, "n1"); !strings.Contains(said, `"CN=issuing" has expired`) {
+		t.Errorf("of an expired CA: %s", said)
+	}
 	if said := fixPeerCertificate(other, "n1"); !strings.Contains(said, "--tls-ca") {
 		t.Errorf("of another authority: %s", said)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/admin"
+	"github.com/stile-lock/stile/server/certs"
 	"github.com/stile-lock/stile/server/config"
 )
 
@@ -66,6 +67,11 @@ func (s *Service) report(all []config.Reloaded, why string) {
 		} else {
 			leaf := cfg.TLS.Leaf()
 			attrs = append(attrs, slog.String("serial", leaf.SerialNumber.Text(16)), slog.Time("expires", leaf.NotAfter))
+			for _, e := range cfg.TLS.Expiries() {
+				if e.Which == certs.Chain {
+					attrs = append(attrs, slog.Time("chain_expires", e.At))
+				}
+			}
 		}
 		if len(r.TwoSecrets) > 0 {
 			attrs = append(attrs, slog.String("two_secrets", strings.Join(r.TwoSecrets, " ")))

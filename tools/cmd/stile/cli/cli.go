@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -395,6 +396,8 @@ func certificateHint(e *tls.CertificateVerificationError, whose, flag string) st
 		switch {
 		case time.Now().Before(invalid.Cert.NotBefore):
 			return "The certificate is not valid yet." + clock
+		case invalid.Cert.IsCA && !bytes.Equal(invalid.Cert.RawSubject, invalid.Cert.RawIssuer):
+			return fmt.Sprintf("The certificate of the intermediate CA %q has expired: renew the chain in the nodes' tls-cert, which they reload by themselves.", invalid.Cert.Subject) + clock
 		case invalid.Cert.IsCA:
 			return "An authority's certificate has expired: the nodes need certificates from a new authority, and --tls-ca must contain it." + clock
 		}

@@ -32,6 +32,9 @@ func TestExplain(t *testing.T) {
 	ended := of(x509.Certificate{NotAfter: time.Now().Add(-time.Hour)})
 	endedCA := of(x509.Certificate{NotAfter: time.Now().Add(-time.Hour), IsCA: true})
 	early := of(x509.Certificate{NotBefore: time.Now().Add(time.Hour), NotAfter: time.Now().Add(2 * time.Hour)})
+	issuing := &x509.Certificate{IsCA: true, RawSubject: []byte("issuing"), RawIssuer: []byte("root")}
+	issuing.Subject.CommonName = "issuing"
+	endedChain := []client.AddrError{{Addr: "a:1", Err: &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Cert: issuing, Reason: x509.Expired}}}}
 	there := []client.AddrError{{Addr: "a:1", Reason: "connection refused"}, {Addr: "b:1", Reason: "connected"}}
 	redirects := []client.AddrError{{Addr: "a:1", Reason: "connected; redirects"}}
 	silent := []client.AddrError{{Addr: "a:1", Reason: "connected, but no answer to the hello in time"}}
@@ -58,6 +61,7 @@ func TestExplain(t *testing.T) {
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrTimeout, Unserved: true, Addrs: withheld}, 125, redirectHint},
 		{&client.Error{Op: "release", Key: "k", Err: client.ErrUndelivered, Addrs: withheld[:1]}, 122, redirectHint},
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: endedCA}, 125, "authority's certificate has expired"},
+		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: endedChain}, 125, `intermediate CA "CN=issuing" has expired`},
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: early}, 125, "not valid yet"},
 		{&client.Error{Op: "release", Key: "k", Err: client.ErrUndelivered, Addrs: addrs}, 122, "it may have happened"},
 		{&client.Error{Op: "release", Key: "k", Err: client.ErrNotHeld, Outcome: client.DidNotHappen}, 123, `release "k": not held under this token (any more): the lease has ended`},
