@@ -2,25 +2,31 @@ package overlap
 
 import (
 	"encoding/json"
-	"maps"
-	"slices"
-	"strconv"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/report"
-	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
 )
+
+// Finding is a way to two holders that a client has opened.
+type Finding struct {
+	Expected, Seen string
+	Key            string
+	// IsProven says that no stall can explain it.
+	IsProven bool
+	// first and last are the positions in the transcript at which its proof begins and ends.
+	first, last int
+}
 
 // command is a request to a testee.
 type command struct {
 	testee.Request
-	// The client reads the count for its reply at since or later, and that count may end at mayCount at the latest.
-	since, mayCount time.Duration
-	// keeps is how many keeps of its lock the servers had confirmed when it was sent.
-	keeps       int
-	isConfirmed bool
+	at       time.Duration
+	position int
+	// isGivenUp says that the client may release the command's lock without a further command.
+	isGivenUp bool
 }
 
 // commandID names a command among those of all testees.
@@ -32,79 +38,89 @@ type commandID struct {
 // users is what a transcript says about the users of a client.
 type users struct {
 	servers
-	open    map[commandID]*command
-	locks   map[commandID]*lease // by the command that has handed the lock out
-	letGo   map[commandID]bool
-	overlap bool
+	now      time.Duration
+	position int
+	commands map[commandID]*command
+	holders  map[commandID]*holder // by the command that has handed the lock out
+	finding  *Finding
 }
 
-// ProvenOfClient reports whether a client has given a lock two holders in a way that no stall can explain (SPEC.md 13.11):
-//
-//   - It has handed out a lock that no server has granted, or one grant twice.
-//   - It has counted on a lock beyond the end of a lease that a server may have.
-//   - It has released a lock that its user still had. A block may do so, after it has ended the work (SPEC.md 13.32).
-//
-// A late report of a loss is not among these. A transcript proves nothing if a server has sent anything but whole answers.
+// ProvenOfClient reports whether OfClient finds something that no stall can explain.
 func ProvenOfClient(events []report.Event) bool {
-	u := &users{servers: newServers(), open: map[commandID]*command{}, locks: map[commandID]*lease{}, letGo: map[commandID]bool{}}
-	for _, e := range events {
-		isOfServer := strings.HasPrefix(e.Conn, "server ")
+	f := OfClient(events)
+	return f != nil && f.IsProven
+}
+
+// OfClient returns the first proven finding in a client's transcript, or else the first other one, or nil. These are proven (SPEC.md 13.11):
+//
+//   - The client has handed out a lock that no server has granted, that it has released, or that others may share against its user's will.
+//   - It has given one grant to two users.
+//   - It has counted on a lock beyond the end of a lease that a server may have.
+//   - It has released a lock that its user still had, or had passed on. A block may do so, after it has ended the work (SPEC.md 13.32).
+//
+// A late timer can explain a late report of a loss, and a call for several keys that succeeds just after one of them was lost.
+// A transcript shows nothing if a server has sent anything but whole answers.
+func OfClient(events []report.Event) *Finding {
+	u := &users{servers: newServers(), commands: map[commandID]*command{}, holders: map[commandID]*holder{}}
+	for i, e := range events {
+		u.now = e.At
+		u.position = i + 1
 		switch {
 		case e.Kind == report.Note:
-		case isOfServer && e.Kind == report.Received:
-			u.released(u.read(e))
-		case isOfServer && !u.answered(e):
-			return false
-		case isOfServer:
-			u.raiseCounts(e.At)
+		case isOfServer(e) && e.Kind == report.Received:
+			u.released(u.read(u.position, e))
+		case isOfServer(e):
+			isWhole := u.answered(u.position, e)
+			if !isWhole {
+				return nil
+			}
 		case e.Kind == report.Sent:
 			u.commanded(e)
 		default:
 			u.replied(e)
 		}
 	}
-	return u.overlap
+	return u.finding
 }
 
-// released notes that a server has read the release of a lease, if that is not nil.
-func (u *users) released(l *lease) {
-	for id, held := range u.locks {
-		if held == l && !u.letGo[id] && !l.isAmbiguous {
-			u.overlap = true
-		}
+func isOfServer(e report.Event) bool { return strings.HasPrefix(e.Conn, "server ") }
+
+// prove notes a proven finding about the lock that a command has asked for.
+func (u *users) prove(acquire *command, expected, seen string, args ...any) {
+	if u.finding != nil && u.finding.IsProven {
+		return
+	}
+	u.finding = nil
+	u.suspect(acquire, *acquire.Key, expected, seen, args...)
+	u.finding.IsProven = true
+}
+
+// suspect notes a finding that a stall can explain.
+func (u *users) suspect(acquire *command, key, expected, seen string, args ...any) {
+	if u.finding == nil {
+		u.finding = &Finding{Expected: expected, Seen: fmt.Sprintf(seen, args...), Key: key, first: acquire.position, last: u.position}
 	}
 }
 
 func (u *users) commanded(e report.Event) {
-	c := &command{since: e.At}
+	c := &command{at: e.At, position: u.position}
 	if json.Unmarshal([]byte(e.Text), &c.Request) != nil {
 		return
 	}
-	u.open[commandID{e.Conn, c.ID}] = c
-	if l := u.locks[commandID{e.Conn, c.Lock}]; l != nil {
-		c.mayCount, c.keeps = l.end, l.keeps
+	u.commands[commandID{e.Conn, c.ID}] = c
+	c.isGivenUp = c.Do == "enter"
+	cancelled := u.commands[commandID{e.Conn, c.Call}]
+	if c.Do == "cancel" && cancelled != nil {
+		cancelled.isGivenUp = true
 	}
-	switch c.Do {
-	case "release", "detach", "forget":
-		u.letGo[commandID{e.Conn, c.Lock}] = true
-	case "cancel":
-		u.letGo[commandID{e.Conn, c.Call}] = true
-	case "enter":
-		u.letGo[commandID{e.Conn, c.ID}] = true
+	h := u.holders[commandID{e.Conn, c.Lock}]
+	endsWork := c.Do == "release" || c.Do == "forget" || c.Do == "detach"
+	if h == nil || !endsWork {
+		return
 	}
-}
-
-// raiseCounts allows the replies that are still to come to count on an answer that a server is sending.
-// A keep can't succeed before a server has confirmed it.
-func (u *users) raiseCounts(now time.Duration) {
-	for id, c := range u.open {
-		switch l := u.locks[commandID{id.testee, c.Lock}]; {
-		case l == nil:
-		case c.Do == "keep" && !c.isConfirmed && l.keeps > c.keeps:
-			c.isConfirmed, c.since, c.mayCount = true, now, l.end
-		default:
-			c.mayCount = max(c.mayCount, l.end)
-		}
+	h.hasStopped = true
+	if c.Do != "detach" && !h.isDetached {
+		h.acquire.isGivenUp = true
 	}
 }
 
@@ -113,41 +129,38 @@ func (u *users) replied(e report.Event) {
 	if json.Unmarshal([]byte(e.Text), &r) != nil {
 		return
 	}
+	lost := u.holders[commandID{e.Conn, r.Lock}]
+	if lost != nil {
+		lost.hasStopped = true
+	}
 	id := commandID{e.Conn, r.ID}
-	c := u.open[id]
-	delete(u.open, id)
+	c := u.commands[id]
+	if c == nil || !r.OK {
+		return
+	}
+	h := u.holders[commandID{e.Conn, c.Lock}]
 	switch {
-	case c == nil || !r.OK:
 	case (c.Do == "acquire" || c.Do == "enter") && c.Key != nil && r.Token != "":
 		u.handedOut(id, c, r)
-	case (c.Do == "keep" || c.Do == "lock" && r.Held != nil && *r.Held) && u.locks[commandID{e.Conn, c.Lock}] != nil:
-		u.counted(r, c.since, c.mayCount)
+	case c.Do == "resume" && c.Key != nil:
+		u.resumed(id, c, r)
+	case c.Do == "acquire_all":
+		u.handedOutAll(c)
+	case h == nil || h.isDetached:
+	case c.Do == "detach":
+		h.isDetached = true
+	case c.Do == "keep" && !h.hasStopped:
+		u.counted(h, r, h.lease.confirmedSince(c.at))
+	case c.Do == "lock":
+		u.questioned(h, c, r)
 	}
 }
 
-func (u *users) handedOut(id commandID, c *command, r testee.Reply) {
-	token, _ := strconv.ParseUint(r.Token, 10, 64)
-	l := u.leases[leaseID{*c.Key, token}]
-	if l == nil {
-		u.overlap = true
-		return
+func (u *users) questioned(h *holder, question *command, r testee.Reply) {
+	if r.Held != nil && *r.Held {
+		u.counted(h, r, question.at)
 	}
-	isShared := slices.Contains(slices.Collect(maps.Values(u.locks)), l)
-	if (isShared || l.isReleased && !u.letGo[id]) && !l.isAmbiguous {
-		u.overlap = true
-	}
-	u.locks[id] = l
-	u.counted(r, l.granted, l.latestEnd)
-}
-
-// counted checks the count of a reply, which the client has read at since or later. A stall can delay the timer that ends a
-// lock, but it leaves no time on a count.
-func (u *users) counted(r testee.Reply, since, mayCount time.Duration) {
-	if r.ExpiresInMS == nil || *r.ExpiresInMS <= 0 {
-		return
-	}
-	left := time.Duration(*r.ExpiresInMS * float64(time.Millisecond))
-	if since+left > mayCount+suite.Way {
-		u.overlap = true
+	if !h.hasStopped {
+		u.stillUntold(h, question)
 	}
 }
