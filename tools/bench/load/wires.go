@@ -1,7 +1,6 @@
 package load
 
 import (
-	"crypto/sha1"
 	"fmt"
 	"strconv"
 
@@ -109,7 +108,10 @@ type Redis struct{}
 
 const redisScript = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`
 
-var redisRelease = fmt.Sprintf("*5\r\n$7\r\nEVALSHA\r\n$40\r\n%x\r\n$1\r\n1\r\n", sha1.Sum([]byte(redisScript)))
+// redisScriptSHA1 is written out, because computing a SHA-1 panics with GODEBUG=fips140=only.
+const redisScriptSHA1 = "08782137c8358e2fede877aa6fa70109ca306cec"
+
+const redisRelease = "*5\r\n$7\r\nEVALSHA\r\n$40\r\n" + redisScriptSHA1 + "\r\n$1\r\n1\r\n"
 
 // Greet implements Wire. It loads the script.
 func (Redis) Greet(c *Conn) error {

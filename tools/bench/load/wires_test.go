@@ -1,7 +1,9 @@
 package load
 
 import (
+	"crypto/sha1"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -57,5 +59,12 @@ func TestPairAllocatesNothing(t *testing.T) {
 	})
 	if c.flush(); allocs > 0 || c.counts.AllPairs < 1000 {
 		t.Errorf("%v allocations for each of %d pairs", allocs, c.counts.AllPairs)
+	}
+}
+
+func TestRedisScriptHasItsDigest(t *testing.T) {
+	want := fmt.Sprintf("%x", sha1.Sum([]byte(redisScript)))
+	if redisScriptSHA1 != want {
+		t.Errorf("redisScriptSHA1 is %s, want %s", redisScriptSHA1, want)
 	}
 }

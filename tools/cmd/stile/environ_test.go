@@ -81,3 +81,9 @@ func TestEnvironment(t *testing.T) {
 	}
 	run(t, append(addrs, "STILE_LISTEN=0.0.0.0:1", "STILE_MAX_LEASE=1h"), "status").want(t, 122, "127.0.0.1:1")
 }
+
+func TestRunsInFIPSOnlyMode(t *testing.T) {
+	t.Parallel()
+	env := append(startNode(t).env(), "GODEBUG=fips140=only")
+	run(t, env, "lock", "k", "--", "echo", "it has run").want(t, 0, "it has run")
+}
