@@ -166,6 +166,16 @@ func readerRows() map[string]row {
 			gone: "stubborn", then: steps{oneSIGTERM}, status: 124,
 		},
 	}
+	// A signal for the command alone leaves it to stile to end the reader.
+	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1} {
+		rows["reader/command-only/"+unix.SignalName(s)] = row{
+			flags: "--grace 300ms --signal-command-only", job: "trap 'exit 0' HUP QUIT USR1; echo | sh work reader & wait",
+			how: steps{send("stile", s)}, gone: "reader",
+		}
+	}
+	rows["reader/command-only/no-signal"] = row{
+		flags: "--grace 300ms --signal-command-only", command: "bash job", job: writesToAReader, stay: "reader daemon", says: []string{isLeft},
+	}
 	// A process that only finishes its input does so under the lock.
 	for name, c := range map[string]struct{ job, warning string }{
 		"just-forked":           {job: `echo done > >(cat >out)`},
