@@ -206,13 +206,25 @@ func TestDoubts(t *testing.T) {
 	}
 }
 
+// makePublic replaces a file by a link to a copy that every user can read. A mode is not enough, because t.TempDir is private.
+func makePublic(t *testing.T, name string) error {
+	dir, err := os.MkdirTemp("/tmp", "stile-")
+	if err != nil {
+		return err
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	content, err := os.ReadFile(name)
+	public := dir + "/file"
+	return errors.Join(err, os.WriteFile(public, content, 0o600), os.Chmod(public, 0o644), os.Chmod(dir, 0o755), os.Remove(name), os.Symlink(public, name))
+}
+
 func TestWarnings(t *testing.T) {
 	ca := testca.New(t, "ours")
 	cert, key := ca.Issue("node", []string{"n1.test"}, nil)
 	if w := open(t, Files{Cert: cert, Key: key}).Warnings(); len(w) > 0 {
 		t.Errorf("%q", w)
 	}
-	if err := os.Chmod(key, 0o644); err != nil {
+	if err := makePublic(t, key); err != nil {
 		t.Fatal(err)
 	}
 	if w := open(t, Files{Cert: cert, Key: key}).Warnings(); len(w) != 1 || !strings.Contains(w[0], "chmod 600") {

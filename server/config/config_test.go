@@ -67,6 +67,18 @@ func file(t *testing.T, content string) string {
 	return name
 }
 
+// makePublic replaces a file by a link to a copy that every user can read. A mode is not enough, because t.TempDir is private.
+func makePublic(t *testing.T, name string) error {
+	dir, err := os.MkdirTemp("/tmp", "stile-")
+	if err != nil {
+		return err
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	content, err := os.ReadFile(name)
+	public := dir + "/file"
+	return errors.Join(err, os.WriteFile(public, content, 0o600), os.Chmod(public, 0o644), os.Chmod(dir, 0o755), os.Remove(name), os.Symlink(public, name))
+}
+
 func TestDefaults(t *testing.T) {
 	clean(t)
 	got := parse(t)
@@ -617,7 +629,7 @@ func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) []
 		}
 	}
 	open := file(t, "open-sesame\n")
-	if err := os.Chmod(open, 0o644); err != nil {
+	if err := makePublic(t, open); err != nil {
 		t.Fatal(err)
 	}
 	check := func(from string, args ...string) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/internal/userfile"
 )
@@ -108,7 +107,7 @@ func secretsIn(file userfile.File, setting, name string, most int) ([][]byte, er
 
 // publicWarning returns a warning if everybody can read a secret file, or else "".
 func publicWarning(file userfile.File, name string) string {
-	if file.Err != nil || !disk.Public(name, file.Info) {
+	if !file.Public {
 		return ""
 	}
 	return "every user of this machine can read " + name + ": chmod 600 it"

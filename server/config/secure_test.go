@@ -105,7 +105,7 @@ func TestReload(t *testing.T) {
 	write(cluster, "not one word\n", 0o600)
 	before := c.TLS.Leaf().SerialNumber
 	ca.Issue("node", []string{"127.0.0.1"}, nil)
-	if err := os.Chmod(secret, 0o644); err != nil {
+	if err := makePublic(t, secret); err != nil {
 		t.Fatal(err)
 	}
 	all := c.Reload()

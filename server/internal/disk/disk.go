@@ -2,6 +2,7 @@
 package disk
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -49,7 +50,29 @@ func Public(name string, info fs.FileInfo) bool {
 	if runtime.GOOS == "windows" || strings.HasPrefix(name, "/run/secrets/") {
 		return false
 	}
-	return info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0
+	return info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 && !isInPrivateDir(name)
+}
+
+// isInPrivateDir reports whether other users can't enter one of the directories above a file. Of a symbolic
+// link, the target counts.
+func isInPrivateDir(name string) bool {
+	// The working directory may be known by a link too. Abs would resolve a ".." in name without regard to links.
+	if !filepath.IsAbs(name) {
+		wd, _ := os.Getwd() // without it, the file is not found
+		name = wd + string(filepath.Separator) + name
+	}
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil {
+		return errors.Is(err, fs.ErrPermission)
+	}
+	for path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+		dir, err := os.Stat(path)
+		if err == nil && dir.Mode().Perm()&0o001 == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Space returns how many bytes this process may still write to the volume of a directory, and its size.

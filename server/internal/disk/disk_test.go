@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -71,6 +72,39 @@ func TestPublic(t *testing.T) {
 		got := Public(tt.name, info)
 		if got != tt.want {
 			t.Errorf("%s with the mode %o: got %v, want %v", tt.name, tt.mode, got, tt.want)
+		}
+	}
+}
+
+func TestFileInAPrivateDirectoryIsNotPublic(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the mode does not tell who can read a file")
+	}
+	top, err := os.MkdirTemp("/tmp", "stile-") // t.TempDir is private
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(top) })
+	t.Chdir(top)
+	err = errors.Join(
+		os.MkdirAll("private/open", 0o700), os.Chmod(".", 0o711), os.Chmod("private", 0o754), os.Chmod("private/open", 0o755),
+		os.WriteFile("file", nil, 0o600), os.WriteFile("private/file", nil, 0o600), os.WriteFile("private/open/file", nil, 0o600),
+		os.Symlink("private/file", "inward"), os.Symlink("../file", "private/outward"), os.Symlink("private/open", "dir"), os.Chmod("file", 0o644),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	readable, err := os.Stat("file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{
+		"file": true, top + "/file": true, "private/outward": true,
+		"private/file": false, top + "/private/file": false, "private/open/file": false, "inward": false, "dir/../file": false,
+	} {
+		got := Public(name, readable)
+		if got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/access"
+	"github.com/stile-lock/stile/server/internal/disk"
 )
 
 const (
@@ -41,6 +42,8 @@ type File struct {
 	Info fs.FileInfo // of the file that was read; nil with an error
 	Path []string    // see pathTo; nil unless the name is that of a symbolic link
 	Err  error
+
+	Public bool // see disk.Public, which can block as a read can
 }
 
 // ReadAll reads a file that may have no end, such as /dev/urandom.
@@ -186,7 +189,7 @@ var loadFile = func(name string, limit int) File {
 	if err != nil {
 		return File{Err: err}
 	}
-	return File{Raw: raw, Info: info, Path: pathTo(name)}
+	return File{Raw: raw, Info: info, Path: pathTo(name), Public: disk.Public(name, info)}
 }
 
 // pathTo returns the name of a symbolic link, those of the links that it leads through, and last that of the file.

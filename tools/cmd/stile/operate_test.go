@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -33,6 +34,18 @@ func secretFile(t *testing.T, secret string) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// makePublic replaces a file by a link to a copy that every user can read. A mode is not enough, because t.TempDir is private.
+func makePublic(t *testing.T, name string) error {
+	dir, err := os.MkdirTemp("/tmp", "stile-")
+	if err != nil {
+		return err
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	content, err := os.ReadFile(name)
+	public := dir + "/file"
+	return errors.Join(err, os.WriteFile(public, content, 0o600), os.Chmod(public, 0o644), os.Chmod(dir, 0o755), os.Remove(name), os.Symlink(public, name))
 }
 
 func (r result) json(t *testing.T, to any) {
@@ -550,7 +563,7 @@ func TestTLS(t *testing.T) {
 func TestSecretsAreNotShown(t *testing.T) {
 	n := startNode(t, "--secret-file", secretFile(t, "hunter2"))
 	file := secretFile(t, "hunter2")
-	if err := os.Chmod(file, 0o644); err != nil {
+	if err := makePublic(t, file); err != nil {
 		t.Fatal(err)
 	}
 	r := run(t, n.env(), "acquire", "k", "-v", "--secret-file", file)

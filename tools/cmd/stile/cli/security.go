@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -83,7 +86,29 @@ func (a *app) warnIfReadable(flag, name string) {
 // isPublic reports whether every user can read a file. The mode doesn't tell in /run/secrets: Docker mounts a container's
 // secrets there, which must be readable by all for the container's user, and a directory on the host protects them.
 func isPublic(name string, mode os.FileMode) bool {
-	return mode.IsRegular() && mode.Perm()&0o004 != 0 && !strings.HasPrefix(name, "/run/secrets/")
+	return mode.IsRegular() && mode.Perm()&0o004 != 0 && !strings.HasPrefix(name, "/run/secrets/") && !isInPrivateDir(name)
+}
+
+// isInPrivateDir reports whether other users can't enter one of the directories above a file. Of a symbolic
+// link, the target counts.
+func isInPrivateDir(name string) bool {
+	// The working directory may be known by a link too. Abs would resolve a ".." in name without regard to links.
+	if !filepath.IsAbs(name) {
+		wd, _ := os.Getwd() // without it, the file is not found
+		name = wd + string(filepath.Separator) + name
+	}
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil {
+		return errors.Is(err, fs.ErrPermission)
+	}
+	for path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+		dir, err := os.Stat(path)
+		if err == nil && dir.Mode().Perm()&0o001 == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // tls returns the settings for TLS, nil for none.
