@@ -539,6 +539,23 @@ func controlCRows() map[string]row {
 			gone: "noting", status: anyStatus, last: steps{has("noting.signals", "QUIT"), gets("went-on", "0"), has("went-on", "0")},
 		},
 	}
+	// In a typed loop with a redirection, the key counts until the time of timeout is up.
+	const loop = "for i in 1 2; do %s; echo $? >went-on; done"
+	for name, r := range map[string]row{
+		"lock":     {command: "timeout 1h sh noting"},
+		"once":     {command: "timeout 1h sh noting", stile: "once $KEY --every 1h"},
+		"wrapped":  {command: "nice timeout -s INT -k 5 1h sh noting"},
+		"in-shell": {command: "sh -c 'exec timeout 1h sh noting'"},
+	} {
+		rows["Ctrl+C/typed-loop-under-timeout/"+name] = row{
+			stile: r.stile, command: r.command, where: []place{redirected}, typed: loop,
+			how: steps{running("noting"), nothingComes, controlC}, gone: "noting", status: 130, last: steps{callerStops},
+		}
+	}
+	rows["Ctrl+C/typed-loop-under-timeout/not-by-timeout"] = row{
+		command: "timeout -s INT 1 sleep 100", where: []place{redirected}, typed: "for i in 1; do %s; echo $? >went-on; done",
+		how: steps{gets("went-on", "124")},
+	}
 	// The job handles the signal, and exits with 0. An interrupted run of once leaves no record.
 	for name, r := range map[string]row{
 		"bash":        {},
