@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/spelling"
 )
 
 // checkCluster validates settings that must fit together in a cluster. Each value has
@@ -188,7 +189,8 @@ func readFailback(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err := ctx.Scan.PopValueInto("auto, manual or duration", &s); err != nil {
 		return err
 	}
-	d, err := time.ParseDuration(s)
+	s = spelling.Word(s, "auto", "manual")
+	d, err := spelling.Duration(s)
 	switch {
 	case s == "auto":
 		d = failbackAuto

@@ -27,6 +27,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/secrets"
+	"github.com/stile-lock/stile/server/internal/spelling"
 )
 
 // Config has a node's settings, validated by Parse. With DiscardLog, ForceNewCluster,
@@ -182,11 +183,11 @@ func ParseFlags(args []string, out io.Writer) (*Config, error) {
 }
 
 func parseWith(args []string, out io.Writer, environ []string, variables kong.Option) (*Config, error) {
-	args = withCheckValue(args)
 	var c Config
 	var old oldSettings
 	from := sources{found: map[string]found{}}
 	done := false
+	var names []string // of the flags
 	parser, err := kong.New(&c,
 		kong.Name("stiled"),
 		kong.Description(description),
@@ -197,9 +198,14 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		kong.NamedMapper("failback-delay", kong.MapperFunc(readFailback)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
 		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
+		kong.KindMapper(reflect.String, kong.MapperFunc(readText)),
+		kong.KindMapper(reflect.Bool, spelling.Switch{}),
 		kong.Resolvers(&from),
 		kong.Configuration(func(r io.Reader) (_ kong.Resolver, err error) {
 			from.file, err = readYAML(r)
+			if err == nil {
+				err = from.file.respell(names)
+			}
 			return &from, err
 		}),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
@@ -207,6 +213,12 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	if err != nil {
 		return nil, err
 	}
+	names = flagNames(parser.Model)
+	args, err = spelling.Flags(args, names)
+	if err != nil {
+		return nil, err
+	}
+	args = withCheckValue(args)
 	ctx, err := parser.Parse(args)
 	if done {
 		return nil, ErrHelp

@@ -5,9 +5,10 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/stile-lock/stile/server/internal/spelling"
 )
 
 // readDuration is a kong.MapperFunc whose errors explain the format of durations.
@@ -16,7 +17,7 @@ func readDuration(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err := ctx.Scan.PopValueInto("duration", &s); err != nil {
 		return err
 	}
-	d, err := time.ParseDuration(s)
+	d, err := spelling.Duration(s)
 	if err != nil {
 		return fmt.Errorf("expected duration but got %q: %s", s, durationLike(s))
 	}
@@ -29,10 +30,8 @@ func durationLike(s string) string {
 	if _, err := strconv.ParseFloat(s, 64); err == nil {
 		return "it has no unit: " + s + "s are seconds; others are ms, m and h, as in 1h30m"
 	}
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		if n, err := strconv.Atoi(days); err == nil && n > 0 && n < 1e6 {
-			return fmt.Sprintf("days are written as hours: %dh", 24*n)
-		}
+	if strings.HasSuffix(s, "M") {
+		return "M can be a minute or a month: write m for minutes"
 	}
 	return "want a number and a unit, as in 500ms, 30s, 5m or 1h30m"
 }

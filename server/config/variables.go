@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/stile-lock/stile/server/internal/spelling"
 )
 
 // ofClients are variables that only Stile's clients use.
@@ -74,7 +76,7 @@ var prefixLike = regexp.MustCompile(`^(?i)stiled?[_-]`)
 func (c *Config) ignoredVariables(ctx *kong.Context, from *sources, environ []string) (warnings []string) {
 	for _, kv := range environ {
 		name, value, _ := strings.Cut(kv, "=")
-		if name == "STILE_TLS" && c.TLSCert == "" && slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(value)) {
+		if name == "STILE_TLS" && c.TLSCert == "" && spelling.IsOn(value) {
 			warnings = append(warnings, "STILE_TLS in the environment is for clients, and this node does not use TLS: give --tls-cert and --tls-key")
 		}
 		prefix := prefixLike.FindString(name)

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/spelling"
 )
 
 // Limits of a file.
@@ -108,8 +109,15 @@ func (p *parser) addAccount(name, settings *yaml.Node) error {
 		return errorAt(name, "there are more than %d accounts", maxAccounts)
 	}
 	e := entry{name: name.Value, rules: new(Rules)}
+	given := map[string]*yaml.Node{}
 	err := p.eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
-		return p.set(&e, field, value)
+		setting := spelling.Name(field.Value, fields)
+		other := given[setting]
+		if other != nil {
+			return errorAt(field, "%.80q and %.80q in line %d are one setting: use one spelling", field.Value, other.Value, other.Line)
+		}
+		given[setting] = field
+		return p.set(&e, setting, field, value)
 	})
 	switch {
 	case err != nil:
@@ -124,9 +132,9 @@ func (p *parser) addAccount(name, settings *yaml.Node) error {
 }
 
 // set puts one setting into the entry.
-func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
+func (p *parser) set(e *entry, setting string, field, n *yaml.Node) (err error) {
 	r := e.rules
-	switch field.Value {
+	switch setting {
 	case "keys":
 		r.keys, err = p.prefixesOf(n)
 		return err
@@ -134,13 +142,13 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 		r.watch, err = p.prefixesOf(n)
 		return err
 	}
-	if !slices.Contains(fields, field.Value) {
+	if !slices.Contains(fields, setting) {
 		return errorAt(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
 	}
 	if !isText(n) {
 		return errorAt(field, "%s takes a single value", field.Value)
 	}
-	switch field.Value {
+	switch setting {
 	case "secret-file":
 		e.secretFile = n.Value
 		err = p.claim(e.name, field)
@@ -236,7 +244,7 @@ func limitOf(text string) (int64, error) {
 }
 
 func durationOf(text string, least time.Duration, leastText string) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
+	d, err := spelling.Duration(text)
 	if err != nil || d < least || d > protocol.MaxSeconds || d%time.Millisecond != 0 {
 		return 0, fmt.Errorf("want a duration like 1h, at least %s, not %.80q", leastText, text)
 	}

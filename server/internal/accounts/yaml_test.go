@@ -10,15 +10,16 @@ import (
 func TestMergesAndEmptyLists(t *testing.T) {
 	const templates = ".small: &small {max-held: 1, max-waiting: 2, watch: w/}\n.large: &large {<<: *small, max-held: 9}\n"
 	for written, meant := range map[string]string{
-		"<<: *small":                    "max-held: 1, max-waiting: 2, watch: w/",
-		"max-held: 5, <<: *small":       "max-held: 5, max-waiting: 2, watch: w/",
-		"<<: *small, max-held: 5":       "max-held: 5, max-waiting: 2, watch: w/",
-		"<<: *large":                    "max-held: 9, max-waiting: 2, watch: w/",
-		"<<: [*small, *large]":          "max-held: 1, max-waiting: 2, watch: w/",
-		"<<: [{max-held: 3}, *large]":   "max-held: 3, max-waiting: 2, watch: w/",
-		"<<: *small, watch: ":           "max-held: 1, max-waiting: 2",
-		"<<: *small, watch: []":         "max-held: 1, max-waiting: 2",
-		"<<: [], watch: ~, max-held: 4": "max-held: 4",
+		"<<: *small":                  "max-held: 1, max-waiting: 2, watch: w/",
+		"max-held: 5, <<: *small":     "max-held: 5, max-waiting: 2, watch: w/",
+		"<<: *small, max-held: 5":     "max-held: 5, max-waiting: 2, watch: w/",
+		"<<: *large":                  "max-held: 9, max-waiting: 2, watch: w/",
+		"<<: [*small, *large]":        "max-held: 1, max-waiting: 2, watch: w/",
+		"<<: [{max-held: 3}, *large]": "max-held: 3, max-waiting: 2, watch: w/",
+		"<<: *small, watch: ":         "max-held: 1, max-waiting: 2",
+		"max_held: 4, maxLease: 1d, Max-Hold: 1 h, Watch: W/": "max-held: 4, max-lease: 24h, max-hold: 1h, watch: W/",
+		"<<: *small, watch: []":                               "max-held: 1, max-waiting: 2",
+		"<<: [], watch: ~, max-held: 4":                       "max-held: 4",
 	} {
 		got := load(t, NewRegistry(), templates+"a: {secret-file: x, keys: k/, "+written+"}")
 		want := load(t, NewRegistry(), "a: {secret-file: x, keys: k/, "+meant+"}")
@@ -45,19 +46,22 @@ func TestWrongMerges(t *testing.T) {
 	}
 	const a = "a: &a {secret-file: x, keys: a/}\n"
 	for text, want := range map[string]string{
-		a + "b: {<<: *a, keys: b/}":          "line 1: secret-file: both a and b",
-		a + "b: *a":                          "line 1: secret-file: both a and b",
-		a + "b: {<<: defaults}":              "line 2: want after << an alias",
-		a + "b: {<<: }":                      "line 2: want after << an alias",
-		a + "b: {<<: *a,\n <<: *a}":          "line 3: << is in line 2 already",
-		a + "b: {'<<': *a}":                  `no setting "<<"`,
-		a + "b: &b {<<: *b}":                 "merge itself",
-		a + ".b: {secret-file: y, keys: b/}": "line 2: \".b\" begins with a dot",
-		".d: &d {max-hald: 1}\na: {<<: *d}":  `line 1: an account has no setting "max-hald"`,
-		".d: &d {max-hold: 1}\na: {<<: *d}":  `line 1: max-hold: want a duration like 1h, at least 1s`,
-		"a: {secret-file: x, keys: }":        "may do nothing",
-		doubling.String() + "a: {<<: *m12}":  "more than 16 MiB",
-		sharing.String():                     "more than 16 MiB",
+		a + "b: {<<: *a, keys: b/}":           "line 1: secret-file: both a and b",
+		a + "b: *a":                           "line 1: secret-file: both a and b",
+		a + "b: {<<: defaults}":               "line 2: want after << an alias",
+		a + "b: {<<: }":                       "line 2: want after << an alias",
+		a + "b: {<<: *a,\n <<: *a}":           "line 3: << is in line 2 already",
+		a + "b: {'<<': *a}":                   `no setting "<<"`,
+		a + "b: &b {<<: *b}":                  "merge itself",
+		a + ".b: {secret-file: y, keys: b/}":  "line 2: \".b\" begins with a dot",
+		".d: &d {max-hald: 1}\na: {<<: *d}":   `line 1: an account has no setting "max-hald"`,
+		".d: &d {max-hold: 1}\na: {<<: *d}":   `line 1: max-hold: want a duration like 1h, at least 1s`,
+		"a: {max-held: 1,\n max_held: 2}":     `line 2: "max_held" and "max-held" in line 1 are one setting`,
+		"a: {max_held: 1, <<: {max-held: 2}}": "are one setting",
+		"a: {max-lease: 1M}":                  "max-lease: want a duration",
+		"a: {secret-file: x, keys: }":         "may do nothing",
+		doubling.String() + "a: {<<: *m12}":   "more than 16 MiB",
+		sharing.String():                      "more than 16 MiB",
 	} {
 		_, err := ParseList([]byte(text), true)
 		if err == nil || !strings.Contains(err.Error(), want) {

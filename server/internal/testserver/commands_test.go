@@ -1,6 +1,7 @@
 package testserver
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -26,4 +27,15 @@ func FuzzCommand(f *testing.F) {
 			t.Errorf("%s has the key %q", c.name, c.key)
 		}
 	})
+}
+
+func TestFlagsOverrideTheDefaultsInAnySpelling(t *testing.T) {
+	s, err := New(new(Loopback), 1, []string{"--log_level=ERROR", "--Replication=Quorum"}, io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if !s.quorum {
+		t.Error("the node is not in quorum mode")
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/service"
+	"github.com/stile-lock/stile/server/internal/spelling"
 	"github.com/stile-lock/stile/server/node"
 )
 
@@ -67,6 +68,11 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 		if s.addrs[i], err = s.network.Reserve(); err != nil {
 			return err
 		}
+	}
+	// The flags override those below in any spelling.
+	flags, err = spelling.Flags(flags, []string{"admin", "log-level", "listen", "state-dir", "peers", "replication", "failback-delay"})
+	if err != nil {
+		return err
 	}
 	_, inMemory := s.network.(*Memory)
 	peers := strings.Join(s.addrs, ",")

@@ -28,6 +28,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
@@ -152,6 +153,7 @@ func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 100}),
 		kong.Vars{"version": version()},
 		kong.KindMapper(reflect.String, kong.MapperFunc(asGiven)),
+		kong.KindMapper(reflect.Bool, spelling.Switch{}),
 		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
 		kong.NamedMapper("token", kong.MapperFunc(token)),
@@ -160,11 +162,11 @@ func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
 }
 
 // asGiven keeps the bytes of an argument, which need not be UTF-8. Kong's own
-// mapper replaces invalid ones with U+FFFD.
+// mapper replaces invalid ones with U+FFFD. Only a choice gets the spelling of the manual.
 func asGiven(ctx *kong.DecodeContext, target reflect.Value) error {
 	t, err := ctx.Scan.PopValue("string")
 	if err == nil {
-		target.SetString(fmt.Sprint(t.Value))
+		target.SetString(spelling.Word(fmt.Sprint(t.Value), ctx.Value.EnumSlice()...))
 	}
 	return err
 }
@@ -183,7 +185,7 @@ func duration(ctx *kong.DecodeContext, target reflect.Value) error {
 		return err
 	}
 	text := fmt.Sprint(t.Value)
-	d, err := time.ParseDuration(text)
+	d, err := spelling.Duration(text)
 	if err != nil {
 		if text != "" && strings.Trim(text, "0123456789") == "" {
 			return fmt.Errorf("%q has no unit: write %ss for seconds, or ms, m and h", text, text)
@@ -233,11 +235,7 @@ func Run(args []string, s Streams) int {
 func run(args []string, s Streams, log *logqueue.Queue) (status int, err error) {
 	var c CLI
 	done := -1
-	parser, err := New(&c, kong.Writers(s.Out, s.Err), kong.Exit(func(code int) { done = code }))
-	if err != nil {
-		panic(err) // the tags are wrong
-	}
-	command, err := parser.Parse(withHelpFlag(args))
+	parser, command, err := parseAnySpelling(&c, withHelpFlag(args), kong.Writers(s.Out, s.Err), kong.Exit(func(code int) { done = code }))
 	if done >= 0 {
 		return done, nil // help or version was printed
 	}

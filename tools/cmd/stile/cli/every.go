@@ -2,23 +2,29 @@ package cli
 
 import (
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for --zone on machines without it
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 )
+
+// mayBeAligned matches a day, and the words for hours and minutes: 1d can be a calendar day, and "1 hour" an hour of the clock.
+var mayBeAligned = regexp.MustCompile(`(?i)[^a-z](d|hr|hour|min)`)
 
 // period reads --every and --zone.
 func (k *onceCommand) period() (none client.Period, _ error) {
-	d, err := time.ParseDuration(k.Every)
+	d, err := spelling.Duration(k.Every)
+	isDuration := err == nil && !mayBeAligned.MatchString(k.Every)
 	switch {
-	case err == nil && d < time.Second:
+	case isDuration && d < time.Second:
 		return none, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
-	case err == nil && k.Zone != "":
+	case isDuration && k.Zone != "":
 		return none, failed(ExitFailure, "--zone needs an aligned period, like --every hour or day: %s is the same in every zone", k.Every)
-	case err == nil:
+	case isDuration:
 		return client.Every(d), nil
 	}
 	zone, err := k.zone()
@@ -47,7 +53,8 @@ func (k *onceCommand) zone() (*time.Location, error) {
 
 // alignedPeriod reads the texts of SPEC.md 13.23.
 func alignedPeriod(text string, zone *time.Location) (none client.Period, _ error) {
-	switch text {
+	word := strings.ToLower(strings.TrimSpace(text))
+	switch word {
 	case "minute":
 		return client.Minutes(1, zone), nil
 	case "hour":
@@ -59,8 +66,8 @@ func alignedPeriod(text string, zone *time.Location) (none client.Period, _ erro
 	case "month":
 		return client.Month(zone), nil
 	}
-	unit := strings.TrimLeft(text, "0123456789")
-	number := strings.TrimSuffix(text, unit)
+	unit := strings.TrimLeft(word, "0123456789")
+	number := strings.TrimSuffix(word, unit)
 	if number != "" && (unit == "minutes" || unit == " minutes") {
 		n, err := strconv.Atoi(number)
 		if err != nil || n == 0 || 60%n != 0 {
@@ -69,8 +76,8 @@ func alignedPeriod(text string, zone *time.Location) (none client.Period, _ erro
 		return client.Minutes(n, zone), nil
 	}
 	hint := ""
-	if unit == "d" {
-		hint = ": days are written as hours, like 168h"
+	if strings.HasPrefix(strings.TrimSpace(unit), "d") && number != "" {
+		hint = ": a day can be a calendar day or 24 hours, so write a duration in hours, like 168h"
 	}
 	return none, failed(ExitFailure, "--every %s is not a period: give minute, 15minutes, hour, day, week or month, or a duration like 24h%s", text, hint)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -99,8 +100,7 @@ func (a *app) releaseLine(key string, token uint64, node string) string {
 			flags = append(flags, f.name, shellWord(f.value))
 		}
 	}
-	impliesTLS, _ := strconv.ParseBool(os.Getenv("STILE_TLS"))
-	if a.TLS && !impliesTLS {
+	if a.TLS && !spelling.IsOn(os.Getenv("STILE_TLS")) {
 		flags = append(flags, "--tls")
 	}
 	if strings.HasPrefix(key, "-") {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
@@ -138,7 +139,7 @@ func (k *onceCommand) Run(a *app) error {
 // refused is the error of a command that was not run. The client only knows what is left of the
 // period: with a lease that is just enough for that, the next whole one would fail again.
 func (k *onceCommand) refused(err error) error {
-	longest := map[string]string{"week": "168h", "month": "744h"}[k.Every]
+	longest := map[string]string{"week": "168h", "month": "744h"}[spelling.Word(k.Every, "week", "month")]
 	if longest == "" || !strings.HasSuffix(err.Error(), "max-lease") {
 		return err
 	}

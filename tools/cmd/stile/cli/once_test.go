@@ -17,6 +17,10 @@ func TestPeriod(t *testing.T) {
 	}{
 		{"24h", "", "2026-12-17T03:00:00Z", 24 * time.Hour},
 		{"90m", "", "2026-12-17T03:00:00Z", 90 * time.Minute},
+		{"1 H 30 m", "", "2026-12-17T03:20:00Z", 90 * time.Minute},
+		{"90 seconds", "", "2026-12-17T03:20:00Z", 90 * time.Second},
+		{"15 Minutes", "UTC", "2026-12-17T03:20:00Z", 10 * time.Minute},
+		{"Day", "UTC", "2026-12-17T03:00:00Z", 21 * time.Hour},
 		{"minute", "", "2026-12-17T03:00:07Z", 53 * time.Second},
 		{"15minutes", "UTC", "2026-12-17T03:20:00Z", 10 * time.Minute},
 		{"15 minutes", "UTC", "2026-12-17T03:20:00Z", 10 * time.Minute},
@@ -51,6 +55,13 @@ func TestPeriod(t *testing.T) {
 	}
 	for _, test := range []struct{ every, zone, say string }{
 		{"7d", "", "168h"},
+		{"1d", "", "a calendar day or 24 hours"},
+		{"1 Day", "", "a calendar day or 24 hours"},
+		{"1d12h", "", "not a period"},
+		{"1 hour", "", "not a period"},
+		{"15min", "", "not a period"},
+		{"15M", "", "not a period"},
+		{"90 minutes", "", "does not divide an hour"},
 		{"daily", "", "day, week or month"},
 		{"", "", "not a period"},
 		{"minutes", "", "15minutes"},
@@ -82,6 +93,7 @@ func TestPeriodTooLong(t *testing.T) {
 	}{
 		{"week", tooLong, "168h"},
 		{"month", tooLong, "744h"},
+		{"Month", tooLong, "744h"},
 		{"73h", tooLong, ""},
 		{"week", badKey, ""},
 		{"week", client.ErrNoActive, ""},

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 )
 
 // withHelpFlag turns `stile help COMMAND` into `stile COMMAND --help`.
@@ -41,7 +42,7 @@ func withAdvice(err error) error {
 	mistake, _, _ := strings.Cut(err.Error(), ", did you mean")
 	argument, isExtra := strings.CutPrefix(mistake, "unexpected argument ")
 	_, notToken := strconv.ParseUint(argument, 10, 64)
-	_, notDuration := time.ParseDuration(argument)
+	_, notDuration := spelling.Duration(argument)
 	words := ownWords(parse.Context, mistake)
 	switch {
 	case len(words) == 1:
