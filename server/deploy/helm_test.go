@@ -101,9 +101,11 @@ func TestChartRefusesValues(t *testing.T) {
 		"accounts.a.max-held=5":            "give it keys or watch",
 		"accounts.a.max-held=0":            "minimum",
 		"accounts.a.max-lease=30s":         "at least 1m",
-		"accounts.a.max-hold=1d":           "at least 1s",
-		"accounts.a.max-lease=1d":          "at least 1m",
-		"settings.history=false":           "in quotes",
+		"accounts.a.max-hold=1M":           "at least 1s",
+		"accounts.a.max_lease=59 s":        "at least 1m",
+		"accounts.a.max-lease=99999d":      "at least 1m",
+		"settings.log_format=text":         "settings.log-format and settings.log_format are one setting",
+		"settings.TLS_CA=a":                "settings.TLS_CA is decided by the chart",
 		"podSecurityContext.runAsUser=0":   "runAsNonRoot=false",
 		"accounts.a.certificate=a":         "set tls.clientCertificates=true",
 		"settings.replication=sync":        "settings.replication is decided by the chart",
@@ -115,6 +117,11 @@ func TestChartRefusesValues(t *testing.T) {
 	} {
 		wantTemplateError(t, chartDir, values, text)
 	}
+}
+
+func TestChartAcceptsOtherSpellings(t *testing.T) {
+	const account = "accounts.a.keys={a/},accounts.a.max_held=5,accounts.a.maxLease=1d,accounts.a.max-hold=0.5 S 500ms"
+	wantTemplateError(t, chartDir, "settings.history=false,settings.max_lease=2d,"+account, "")
 }
 
 // Helm deletes a Secret that an upgrade leaves out. This copy of the chart takes the cluster's Secret from its values.

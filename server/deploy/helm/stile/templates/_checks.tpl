@@ -17,31 +17,29 @@
   {{- if and $rights.certificate (not $tls.clientCertificates) -}}
     {{- fail (printf "accounts.%s has a certificate, but the nodes ask for none: set tls.clientCertificates=true" $account) -}}
   {{- end -}}
-  {{- $lease := get $rights "max-lease" | default "1m" -}}
-  {{- /* dateModify reads a duration as stiled does, and adds nothing if the duration is malformed. */ -}}
-  {{- $seconds := toDate "2006Z07" "1970Z" | dateModify $lease | unixEpoch | int64 -}}
-  {{- if lt $seconds 60 -}}
-    {{- fail (printf "accounts.%s.max-lease is %q: want a duration like 24h, at least 1m" $account $lease) -}}
-  {{- end -}}
-  {{- $hold := get $rights "max-hold" | default "1s" -}}
-  {{- if lt (toDate "2006Z07" "1970Z" | dateModify $hold | unixEpoch | int64) 1 -}}
-    {{- fail (printf "accounts.%s.max-hold is %q: want a duration like 1h, at least 1s" $account $hold) -}}
+  {{- include "stile.checkSpellings" (list (print "accounts." $account) $rights) -}}
+  {{- range $setting, $value := $rights -}}
+    {{- $plain := include "stile.plainName" $setting -}}
+    {{- if and (eq $plain "maxlease") (lt (include "stile.seconds" $value | int64) 60) -}}
+      {{- fail (printf "accounts.%s.%s is %q: want a duration like 24h, at least 1m" $account $setting $value) -}}
+    {{- end -}}
+    {{- if and (eq $plain "maxhold") (lt (include "stile.seconds" $value | int64) 1) -}}
+      {{- fail (printf "accounts.%s.%s is %q: want a duration like 1h, at least 1s" $account $setting $value) -}}
+    {{- end -}}
   {{- end -}}
   {{- if not (or $rights.keys $rights.watch) -}}
     {{- fail (printf "accounts.%s may do nothing: give it keys or watch, or remove it" $account) -}}
   {{- end -}}
 {{- end -}}
-{{- if kindIs "bool" .Values.settings.history -}}
-  {{- fail "settings.history is a boolean, which is how YAML reads on and off: write \"on\" or \"off\" in quotes" -}}
-{{- end -}}
+{{- include "stile.checkSpellings" (list "settings" .Values.settings) -}}
 {{- with .Values.podSecurityContext -}}
   {{- if and .runAsNonRoot (eq (toString .runAsUser) "0") -}}
     {{- fail "podSecurityContext.runAsUser is 0, so Kubernetes would start no pod: choose another id, or set podSecurityContext.runAsNonRoot=false" -}}
   {{- end -}}
 {{- end -}}
-{{- $owned := "^(listen|listen-forward|advertise|admin|http|peers|replication|state-dir|stop-timeout|accounts-file|tls-.*|.*secret-file)$" -}}
+{{- $owned := "^(listen|listenforward|advertise|admin|http|peers|replication|statedir|stoptimeout|accountsfile|tls.+|.*secretfile)$" -}}
 {{- range $setting, $_ := .Values.settings -}}
-  {{- if regexMatch $owned $setting -}}
+  {{- if regexMatch $owned (include "stile.plainName" $setting) -}}
     {{- fail (printf "settings.%s is decided by the chart: remove it, and see the chart's own values in `helm show values`" $setting) -}}
   {{- end -}}
 {{- end -}}
