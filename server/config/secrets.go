@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"os"
@@ -40,6 +41,7 @@ type secretFile struct {
 	most       int // maximum number of lines
 	set        **secrets.Set
 	optional   bool
+	isKey      bool // of an HMAC
 }
 
 // absent reports whether an optional file is missing, and was never read.
@@ -56,11 +58,11 @@ func (c *Config) readSecretIsOptional() bool { return c.AdminSecretFile != "" ||
 
 func (c *Config) secretFiles() []secretFile {
 	all := []secretFile{
-		{"--secret-file", c.SecretFile, 2, &c.Secrets, false},
-		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets, false},
-		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.readSecretIsOptional()},
+		{"--secret-file", c.SecretFile, 2, &c.Secrets, false, true},
+		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets, false, false},
+		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.readSecretIsOptional(), false},
 		// One line: nodes prove that they know the secret, without saying which one.
-		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret, false},
+		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret, false, true},
 	}
 	return slices.DeleteFunc(all, func(s secretFile) bool { return s.name == "" })
 }
@@ -73,6 +75,9 @@ func (s *secretFile) read(inForce *accounts.Registry) (warning string, err error
 		return "", err
 	}
 	for _, secret := range set {
+		if s.isKey && fips140.Enforced() && len(secret) < secrets.MinFIPSKey {
+			return "", fmt.Errorf("%s %s has a secret of fewer than %d bytes, which GODEBUG=fips140=only does not allow: use 24 random bytes", s.flag, s.name, secrets.MinFIPSKey)
+		}
 		a := inForce.BySecret(secret)
 		if a != nil { // its clients would get the rights of this setting
 			return "", fmt.Errorf("%s %s has a secret of the account %s: make a new secret", s.flag, s.name, a.Name)

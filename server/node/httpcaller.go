@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"net/netip"
@@ -29,7 +28,7 @@ func (g gateway) Announcement(caller netip.Addr) []byte {
 // announcement returns the word of the ping.
 func announcement(secret *secrets.Set, caller netip.Addr) []byte {
 	word := fmt.Appendf(nil, "%s%s/", callerPrefix, caller)
-	mac := hmac.New(sha256.New, bytes.Join(secret.All(), nil))
+	mac := secrets.NewMAC(bytes.Join(secret.All(), nil))
 	mac.Write(word)
 	return hex.AppendEncode(word, mac.Sum(nil))
 }

@@ -19,6 +19,7 @@ import (
 	"syscall"
 
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
 const (
@@ -98,7 +99,7 @@ func (m *Mesh) secret() []byte { return bytes.Join(m.cfg.Secret.All(), nil) }
 
 // proof authenticates the transcript: all that was sent so far.
 func (m *Mesh) proof(label string, transcript []byte) []byte {
-	h := hmac.New(sha256.New, m.secret())
+	h := secrets.NewMAC(m.secret())
 	io.WriteString(h, label)
 	h.Write(transcript)
 	return h.Sum(nil)

@@ -2,8 +2,6 @@ package clusterloop
 
 import (
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"log/slog"
@@ -163,13 +161,13 @@ func (l *Loop) memberConfig() cluster.Config {
 
 // clientAuth is cluster.Config.Clients. A digest is keyed by a secret and valid for one
 // process only, so it is useless to a node without the secret.
-func clientAuth(secrets *secrets.Set, mutual bool, incarnation uint64, accounts ...byte) (digests [2]uint64) {
-	set := secrets.All()
+func clientAuth(accepted *secrets.Set, mutual bool, incarnation uint64, accounts ...byte) (digests [2]uint64) {
+	set := accepted.All()
 	if len(set) == 0 {
 		set = [][]byte{nil}
 	}
 	for i := range min(len(set), len(digests)) {
-		mac := hmac.New(sha256.New, set[i])
+		mac := secrets.NewMAC(set[i])
 		mac.Write(fmt.Appendf(nil, "stile client secret\n%d %t", incarnation, mutual))
 		mac.Write(accounts)
 		digests[i] = binary.LittleEndian.Uint64(mac.Sum(nil))

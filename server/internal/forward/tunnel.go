@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/proxyproto"
+	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/transport"
 )
 
@@ -103,7 +104,7 @@ func plain(addr net.Addr) string {
 }
 
 func (s *Server) proof(label string, parts ...[]byte) []byte {
-	mac := hmac.New(sha256.New, bytes.Join(s.cfg.Secret.All(), nil))
+	mac := secrets.NewMAC(bytes.Join(s.cfg.Secret.All(), nil))
 	mac.Write(slices.Concat([]byte(label), slices.Concat(parts...)))
 	return mac.Sum(nil)
 }
