@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/threads"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
@@ -194,6 +195,7 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 	if maxHold > 0 {
 		endAt = time.Now().Add(maxHold)
 	}
+	threads.Reserve(threads.OfStile)
 	return job.Run(command, allLocks[*client.Lock]{lock, locks}, job.Options{
 		EndAt: endAt, Release: release, SignalCommandOnly: k.SignalCommandOnly,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/threads"
 )
 
 // watchdog is the state of the guard's process. Its schedule has times of the machine's clock.
@@ -41,7 +42,7 @@ func Guard() { GuardWith(nil) }
 func GuardWith(release ReleaseFunc) {
 	// The guard must survive signals to the whole job.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
-	reserveThreads(threadsOfGuard)
+	threads.Reserve(threads.OfWatchdog)
 	w := &watchdog{job: newMembers(), stop: stopRight{stopFD, stopFD + 1}, stderr: logqueue.New(os.Stderr)}
 	w.loop()
 	// Run waits for the status before it releases the lock, so stderr is not flushed for it. Run reports a loss itself.
