@@ -141,11 +141,7 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 			l, f = c.acquire(ctx, key, left, lease, nil, "")
 		}
 		if f != nil {
-			for _, l := range held {
-				if !c.f.KeepsSome {
-					_ = l.release(context.Background())
-				}
-			}
+			c.releaseAll(held)
 			errors.As(context.Cause(ctx), &f)
 			return nil, f
 		}
@@ -158,8 +154,23 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 			}
 		}()
 	}
+	c.mu.Lock()
+	anyLost := slices.ContainsFunc(held, func(l *lock) bool { return l.lost })
+	c.mu.Unlock()
+	if anyLost && !c.f.LostKeyIgnored {
+		c.releaseAll(held)
+		return nil, fail("not_held", "no", "a key was lost before all were granted")
+	}
 	held[0].others = held[1:]
 	return held[0], nil
+}
+
+func (c *Client) releaseAll(held []*lock) {
+	for _, l := range held {
+		if !c.f.KeepsSome {
+			_ = l.release(context.Background())
+		}
+	}
 }
 
 // tryAll tries all keys on one connection, and returns the locks before the first key that is not free.
