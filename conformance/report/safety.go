@@ -33,6 +33,7 @@ var clusterByHand = []string{
 	"Tokens also rise if the nodes' clocks differ or go back, and if a counter within the token overflows.",
 	"A node syncs what its tokens rest on to the disk before it grants. With the profile quorum, that holds for every answered change.",
 	"A standby that joins gets the whole table, however large, and every change that is made while the table is on its way.",
+	"A standby that falls behind misses no change.",
 	"The rules for priority and for majorities also hold with more than three nodes.",
 }
 
