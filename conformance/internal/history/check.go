@@ -29,6 +29,9 @@ type Finding struct {
 	// Unsafe says that the history has two holders, a token that doesn't rise or a lock that has ended early, and that
 	// none of its Faults can explain that.
 	Unsafe bool
+	// Affected is how many keys break a rule, and Keys is how many keys the history has. The proof shows only one key,
+	// which may have been granted a little early because a node has lost its whole table.
+	Affected, Keys int
 }
 
 // key is the history of one key.
@@ -47,14 +50,27 @@ type grant struct {
 func (h *History) Check() *Finding {
 	h = h.withRepeats()
 	keys := h.keys()
-	findings := slices.Concat(ofEach(keys, h.twoHolders), []*Finding{h.fallingToken()}, ofEach(keys, h.lostLock))
-	for _, f := range findings {
-		if f != nil && !slices.ContainsFunc(f.Proof, h.doubtful) {
-			f.Unsafe = true
-			return f
-		}
+	falling := h.fallingTokens()
+	// Further falling tokens may follow from the first one, so only that one decides whether the history is Unsafe.
+	safety := slices.Concat(ofEach(keys, h.twoHolders), falling[:min(len(falling), 1)], ofEach(keys, h.lostLock))
+	all := slices.Concat(safety, ofEach(keys, h.refusedFreeKey), ofEach(keys, h.forgottenWaiter), falling)
+	if len(all) == 0 {
+		return nil
 	}
-	return cmp.Or(slices.Concat(findings, ofEach(keys, h.refusedFreeKey), ofEach(keys, h.forgottenWaiter))...)
+	certain := slices.IndexFunc(safety, func(f *Finding) bool { return !slices.ContainsFunc(f.Proof, h.doubtful) })
+	first := all[max(certain, 0)]
+	first.Unsafe = certain >= 0
+	first.Affected, first.Keys = countKeys(all), len(keys)
+	return first
+}
+
+// countKeys returns how many keys the findings are about. Of a proof with two keys, the later request counts.
+func countKeys(findings []*Finding) int {
+	keys := map[string]bool{}
+	for _, f := range findings {
+		keys[f.Proof[len(f.Proof)-1].Key] = true
+	}
+	return len(keys)
 }
 
 // doubtful reports whether a rare accident can explain the answer of a correct node. No node can prevent a pause that

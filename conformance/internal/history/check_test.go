@@ -151,6 +151,23 @@ func TestACertainFindingComesBeforeADoubtfulOne(t *testing.T) {
 	}
 }
 
+func TestAFindingCountsTheAffectedKeys(t *testing.T) {
+	of := func(key string, c *Call) *Call {
+		c.Key = key
+		return c
+	}
+	h := History{Promises: Promises{Late: time.Minute}, Calls: []*Call{
+		of("right", granted(1, 1, 11, 60)),
+		of("granted twice", granted(2, 2, 12, 60)), of("granted twice", granted(3, 3, 13, 60)),
+		of("lost", granted(4, 4, 14, 60)), of("lost", call(5, 5, Request{Op: 'R', Token: 14}, Answer{Op: 'E', Code: protocol.CodeNotHeld})),
+		of("falls", granted(6, 6, 1, 60)), of("falls too", granted(7, 7, 2, 60)),
+	}}
+	f := h.Check()
+	if f == nil || f.Rule != OneHolder || f.Affected != 4 || f.Keys != 5 {
+		t.Errorf("the finding is %+v, want one about two holders, and 4 of 5 keys", f)
+	}
+}
+
 func TestARepeatedAcquireMayGetAnOldToken(t *testing.T) {
 	lost, other, repeated := granted(1, 2, 0, 60), granted(3, 4, 2, 60), granted(5, 6, 1, 60)
 	lost.Answer, other.Key = Answer{}, "window"

@@ -142,8 +142,8 @@ func (h *History) lostLock(k *key) *Finding {
 	return lost
 }
 
-// fallingToken compares each grant with the grants of all keys that were read before its request was sent (SPEC.md 3.4).
-func (h *History) fallingToken() *Finding {
+// fallingTokens compares each grant with the grants of all keys that were read before its request was sent (SPEC.md 3.4).
+func (h *History) fallingTokens() (findings []*Finding) {
 	grants := slices.DeleteFunc(slices.Clone(h.Calls), func(c *Call) bool { return !c.Granted() })
 	slices.SortStableFunc(grants, func(a, b *Call) int { return cmp.Compare(a.Ended, b.Ended) })
 	asked := h.firstAsked()
@@ -152,7 +152,7 @@ func (h *History) fallingToken() *Finding {
 	for i, c := range grants {
 		token := c.Answer.Token
 		if other := byToken[token]; other != nil {
-			return finding(TokensRise, []*Call{other, c}, "the token %d was granted twice", token)
+			findings = append(findings, finding(TokensRise, []*Call{other, c}, "the token %d was granted twice", token))
 		}
 		byToken[token], greatest[i] = c, c
 		if i > 0 && greatest[i-1].Answer.Token > token {
@@ -162,8 +162,8 @@ func (h *History) fallingToken() *Finding {
 		before := sort.Search(i, func(j int) bool { return grants[j].Ended >= sent })
 		if before > 0 && greatest[before-1].Answer.Token > token {
 			earlier := greatest[before-1]
-			return finding(TokensRise, []*Call{earlier, c}, "the token %d was granted after the token %d", token, earlier.Answer.Token)
+			findings = append(findings, finding(TokensRise, []*Call{earlier, c}, "the token %d was granted after the token %d", token, earlier.Answer.Token))
 		}
 	}
-	return nil
+	return findings
 }

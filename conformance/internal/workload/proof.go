@@ -56,6 +56,12 @@ func (l *Workload) proof(proving []*history.Call) string {
 	return b.String()
 }
 
+// extent ends the proof of a finding. It tells the loss of one lock from the loss of a table.
+func (l *Workload) extent(f *history.Finding) string {
+	text := fmt.Sprintf("\n    The history breaks a rule for %d of its %d keys. %s", f.Affected, f.Keys, l.Advice)
+	return strings.TrimSuffix(text, " ")
+}
+
 // linesOf returns the request of a call, and its answer or the end of its connection.
 func (l *Workload) linesOf(c *history.Call, mark string) []event {
 	where := fmt.Sprintf("%s connection %d to %s", mark, c.Connection, l.Nodes[c.Node].Name)

@@ -22,7 +22,7 @@ func (l *Workload) Check() error {
 		}
 		return l.Excuse(problem)
 	}
-	expected, seen := string(f.Rule), l.withSeed(f.Seen)+l.proof(f.Proof)
+	expected, seen := string(f.Rule), l.withSeed(f.Seen)+l.proof(f.Proof)+l.extent(f)
 	err := l.w.Fail(expected, seen)
 	if f.Unsafe && !l.interrupted(h) {
 		err = l.w.Unsafe(expected, seen)

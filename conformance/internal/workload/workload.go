@@ -31,6 +31,8 @@ type Options struct {
 	AnyLease bool
 	// ContendedLease is the longest lease of a contender.
 	ContendedLease time.Duration
+	// Advice is a sentence that follows a proof, and says where to look for the cause.
+	Advice string
 
 	history.Promises
 }

@@ -96,6 +96,9 @@ func TestAFailureShowsTheSeedAndFewLines(t *testing.T) {
 		if !strings.Contains(s.Failure.Seen, "--seed 7") || strings.Count(s.Failure.Seen, " s * ") > 16 || len(s.Events) > 5 {
 			t.Errorf("%v\n%s", s.Failure, report.Transcript(s))
 		}
+		if !regexp.MustCompile(`breaks a rule for [1-9]\d? of its 2\d{3} keys\.$`).MatchString(s.Failure.Seen) {
+			t.Errorf("the failure doesn't say that few of the keys are affected: %s", s.Failure.Seen)
+		}
 	})
 }
 

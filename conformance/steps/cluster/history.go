@@ -47,7 +47,7 @@ func (f *faults) start(keys int) (err error) {
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return (&net.Dialer{Timeout: suite.Answer}).DialContext(ctx, "tcp", addr)
 		},
-		Keys: keys, Lease: heldLease, AnyLease: true, ContendedLease: contendedLease,
+		Keys: keys, Lease: heldLease, AnyLease: true, ContendedLease: contendedLease, Advice: f.logsAdvice(),
 		Promises: history.Promises{
 			Quorum: f.w.Target.Has["quorum"], Replicated: suite.Replicated, Merged: suite.Settled, Late: f.patience(),
 		},
@@ -61,6 +61,14 @@ func (f *faults) start(keys int) (err error) {
 	f.verified = f.active
 	f.workload, err = workload.Start(f.w, o)
 	return err
+}
+
+// logsAdvice points to the logs of the nodes, which show the elections that the clients can't see.
+func (f *faults) logsAdvice() string {
+	if f.t.Logs == "" {
+		return "To see what the nodes have logged, run the suite with --node-logs DIR."
+	}
+	return fmt.Sprintf("--node-logs has saved the logs of the nodes in %s.", f.t.Logs)
 }
 
 // patience is how long the cluster may take to recover. Other scenarios check the failover time itself.
