@@ -178,7 +178,3 @@ func (l *Workload) served(c *call) bool {
 	}
 	return true
 }
-
-func isLimit(code protocol.Code) bool {
-	return code == protocol.CodeNoRoom || code == protocol.CodeQueueFull || code == protocol.CodeOverQuota
-}

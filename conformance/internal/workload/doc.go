@@ -9,6 +9,8 @@
 //     doesn't renew these locks again, because a renewal would hide that a node has lost a lock.
 //   - In a cluster, each node has a renewer (renewers.go), which never leaves that node.
 //
+// At a limit of the target, the clients hold fewer keys and go on (limit.go).
+//
 // The seed decides the choices of each client, and its keys, values and durations (inputs.go). It can't decide the timing
 // of the machine. Former holders go on sending requests (late.go). The steps tell the workload of their faults (faults.go).
 //

@@ -89,12 +89,12 @@ func (l *Workload) WorkApart(nodes []int) {
 	contested := l.acquires("contested", eachWay, l.Lease)
 	for _, node := range nodes {
 		own := l.described(l.acquires("apart", eachWay, long))
-		h.held = append(h.held, granted(own, l.askNode(node, own))...)
+		h.held.add(granted(own, l.askNode(node, own))...)
 		for i, r := range contested {
 			contested[i].Lease = l.Lease + part(l.random(l.Nodes[node].Name, r.Key), l.Lease)
 		}
 		h.contested = append(h.contested, granted(contested, l.askNode(node, contested))...)
-		oldest := h.takeOldest()
+		oldest := h.held.takeOldest(eachWay)
 		l.askNode(node, l.requestsFor('R', oldest))
 		h.free = append(h.free, oldest...)
 	}
@@ -114,7 +114,7 @@ func (l *Workload) Merge() {
 		if won[k.Key] {
 			lost = append(lost, k)
 		} else {
-			h.held = append(h.held, k)
+			h.held.add(k)
 		}
 		won[k.Key] = true
 	}

@@ -31,7 +31,7 @@ const (
 
 // holder is the client that holds keys for long.
 type holder struct {
-	held  []lock // the oldest first
+	held  holdings
 	free  []lock // that it has released
 	renew []lock // with the lease medium
 	keys  int    // how many it has named
@@ -39,11 +39,12 @@ type holder struct {
 	contested []lock // that it has asked several nodes for, since the partitions began
 }
 
-// takeOldest removes a few of the oldest locks from those that are held, and returns them.
-func (h *holder) takeOldest() []lock {
-	oldest := slices.Clone(h.held[:min(eachWay, len(h.held))])
-	h.held = h.held[len(oldest):]
-	return oldest
+// takeOldest removes a few of the holder's oldest locks, and returns them. At a limit of the target they may be many.
+func (l *Workload) takeOldest(few int) []lock {
+	if l.limited.Load() {
+		l.holder.held.limitReached()
+	}
+	return l.holder.held.takeOldest(few)
 }
 
 // lock is a grant, with the acquire that it answers.
@@ -129,14 +130,10 @@ func (l *Workload) tell(op protocol.Op, locks []lock) []lock {
 func (l *Workload) takeMany() {
 	h := &l.holder
 	for left := l.Keys; left > 0 && !l.limited.Load() && l.sleep(suite.ProbeEvery); left -= takenAtOnce {
-		h.held = append(h.held, l.take(0, l.acquires("held", min(left, takenAtOnce), long))...)
+		h.held.add(l.take(0, l.acquires("held", min(left, takenAtOnce), long))...)
 	}
-	if l.limited.Load() {
-		half := len(h.held) / 2
-		l.tell('R', h.held[half:])
-		h.held = h.held[:half]
-	}
-	l.w.Note("", "%d keys are held", len(h.held))
+	l.tell('R', l.takeOldest(0))
+	l.w.Note("", "%d keys are held", len(h.held.locks))
 }
 
 // takeSteadily takes one key after the other. It releases every fourth, and leaves every second to the renewers. So there
@@ -147,17 +144,36 @@ func (l *Workload) takeSteadily() {
 		if i%2 == 1 && l.due != nil {
 			lease = medium
 		}
-		locks := l.take(0, []history.Request{l.acquire(fmt.Sprintf("steady/%d", i), lease)})
-		if i%4 == 0 {
-			l.tell('R', locks)
-		}
-		if lease == medium && len(locks) > 0 {
-			l.renewLater(locks[0])
+		request := l.acquire(fmt.Sprintf("steady/%d", i), lease)
+		answer := l.ask(&l.slots[0], request)
+		k := lock{request, answer.Token}
+		switch {
+		case answer.Op != 'A':
+		case i%4 == 0:
+			l.tell('R', []lock{k})
+		case lease == medium:
+			l.renewLater(k)
+		default:
+			l.holdSteadily(k)
 		}
 		l.mu.Lock()
-		l.steady = append(l.steady, locks...)
+		if answer.Op == 'A' {
+			l.steady = append(l.steady, k)
+		}
+		if isLimit(answer.Code) {
+			l.steadilyHeld.limitReached()
+		}
+		tooMany := l.steadilyHeld.takeOldest(0)
 		l.mu.Unlock()
+		l.tell('R', tooMany)
 	}
+}
+
+// holdSteadily keeps a lock of takeSteadily. No renewal of it may be on its way, because a release could overtake it.
+func (l *Workload) holdSteadily(k lock) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.steadilyHeld.add(k)
 }
 
 // Change has the holder release some of its oldest keys, and get new keys in each way that a lock can come about.
@@ -177,22 +193,23 @@ func (l *Workload) Change() {
 		requests := l.acquires(name, eachWay, lease)
 		change(list, func() []lock { return way(requests) })
 	}
-	oldest, due := h.takeOldest(), h.renew
+	oldest, due := l.takeOldest(eachWay), h.renew
 	h.renew = nil
+	held := &h.held.locks
 
 	change(&h.free, func() []lock { return l.tell('R', oldest) })
 	newKeys(&h.free, "abandoned", long, l.abandon)
-	newKeys(&h.held, "direct", long, func(r []history.Request) []lock { return l.take(0, l.described(r)) })
-	newKeys(&h.held, "after-release", short, l.takeAfterRelease)
-	newKeys(&h.held, "after-expiry", brief, l.takeAfterExpiry)
-	newKeys(&h.held, "taken-again", short, l.takeAgain)
+	newKeys(held, "direct", long, func(r []history.Request) []lock { return l.take(0, l.described(r)) })
+	newKeys(held, "after-release", short, l.takeAfterRelease)
+	newKeys(held, "after-expiry", brief, l.takeAfterExpiry)
+	newKeys(held, "taken-again", short, l.takeAgain)
 	if l.w.Target.Has["keep"] {
-		newKeys(&h.held, "renewed", short, func(r []history.Request) []lock { return l.tell('K', l.take(0, r)) })
+		newKeys(held, "renewed", short, func(r []history.Request) []lock { return l.tell('K', l.take(0, r)) })
 		newKeys(&h.renew, "renewed-later", medium, func(r []history.Request) []lock { return l.take(0, r) })
-		change(&h.held, func() []lock { return l.tell('K', due) })
+		change(held, func() []lock { return l.tell('K', due) })
 	}
 	if l.w.Target.Has["share"] {
-		newKeys(&h.held, "permits", long, l.takePermits)
+		newKeys(held, "permits", long, l.takePermits)
 	}
 	changing.Wait()
 }
@@ -243,7 +260,7 @@ func (l *Workload) takePermits(requests []history.Request) []lock {
 func (l *Workload) Verify() {
 	h := &l.holder
 	var looks []history.Request
-	for _, k := range h.held {
+	for _, k := range h.held.locks {
 		if k.Nonce != "" {
 			repeat := k.Request
 			repeat.Token = k.token
@@ -254,13 +271,16 @@ func (l *Workload) Verify() {
 		}
 	}
 	l.mu.Lock()
-	tries := l.again(slices.Concat(h.held, h.renew, h.free, l.steady), protocol.NoQueue)
+	tries := l.again(slices.Concat(h.held.locks, h.renew, h.free, l.steady), protocol.NoQueue)
 	l.mu.Unlock()
-	l.tell('R', l.take(1, tries))
+	// The released keys must not fill the target, because no-room would hide that a later key is free.
+	for some := range slices.Chunk(tries, atOnce) {
+		l.tell('R', l.take(1, some))
+	}
 	l.askAll(&l.slots[0], looks)
 }
 
 func (l *Workload) releaseHeld() {
-	l.tell('R', slices.Concat(l.holder.held, l.holder.renew))
-	l.holder.held, l.holder.renew = nil, nil
+	l.tell('R', slices.Concat(l.holder.held.locks, l.holder.renew))
+	l.holder.held.locks, l.holder.renew = nil, nil
 }

@@ -31,7 +31,9 @@ func (l *Workload) renewAt(node int, lasting lock) {
 		select {
 		case k := <-l.due:
 			answers := l.askNode(node, []history.Request{{Op: 'K', Key: k.Key, Token: k.token, Lease: l.longLease(k.Key)}})
-			if answers[0].Op != 'K' && answers[0].Code != protocol.CodeNotHeld {
+			if answers[0].Op == 'K' {
+				l.holdSteadily(k)
+			} else if answers[0].Code != protocol.CodeNotHeld {
 				l.offer(k)
 			}
 		default:

@@ -58,18 +58,20 @@ type Workload struct {
 	faults  []history.Fault
 	splits  []history.Split
 	events  []event // what was done to the nodes
-	steady  []lock  // of takeSteadily
 	conns   []*connection
 	avoided int             // the paused node that the clients have left, or none
 	heard   []time.Duration // when each node last answered a ping
 	stalls  []stall
 	problem error // the first failure that needs no history
+
+	steady       []lock   // all of takeSteadily
+	steadilyHeld holdings // those of them that have their long lease
 }
 
 // none stands for no node.
 const none = -1
 
-// Start starts the contenders, and takes the holder's keys. The end of the scenario closes the connections.
+// Start takes the holder's keys, and starts the contenders. The end of the scenario closes the connections.
 func Start(w *suite.World, o Options) (*Workload, error) {
 	l := &Workload{Options: o, w: w, finishing: make(chan struct{}), avoided: none}
 	l.ctx, l.cancel = context.WithCancel(w.Context())
@@ -87,8 +89,8 @@ func Start(w *suite.World, o Options) (*Workload, error) {
 			l.background.Go(func() { l.watch(node) })
 		}
 	}
+	l.takeMany() // first, so that the holder gets some locks under any limit
 	l.startContenders()
-	l.takeMany()
 	if len(o.Nodes) > 1 && w.Target.Has["keep"] {
 		l.startRenewers()
 	}

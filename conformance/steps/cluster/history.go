@@ -16,6 +16,7 @@ import (
 	"github.com/stile-lock/stile/conformance/internal/stalled"
 	"github.com/stile-lock/stile/conformance/internal/workload"
 	"github.com/stile-lock/stile/conformance/suite"
+	"github.com/stile-lock/stile/protocol"
 )
 
 const (
@@ -195,7 +196,7 @@ func (f *faults) verify() error {
 	return f.workload.Check()
 }
 
-// agree waits until one node grants, and the other live nodes redirect to it.
+// agree waits until one node serves, and the other live nodes redirect to it.
 func (f *faults) agree() error { return f.agreeAmong(f.alive()) }
 
 func (f *faults) agreeAmong(asked []*rig.Node) error {
@@ -234,7 +235,9 @@ func (f *faults) askNodes(alive []*rig.Node) (active int, seen string) {
 			if err != nil {
 				a.Text = err.Error()
 			}
-			if a.Op == 'A' {
+			// Only the active node looks at its limits (SPEC.md 5.1).
+			atLimit := a.Code == protocol.CodeNoRoom.String() || a.Code == protocol.CodeOverQuota.String()
+			if a.Op == 'A' || atLimit {
 				a.Addr = n.Advertise
 			}
 			named[i], answers[i] = a.Addr, f.label(n.ID)+": "+a.Text
