@@ -12,6 +12,7 @@ Feature: A mixed workload keeps every promise at once
       They also use renewals, shares, nonces and values if the server lists their profiles. Former
       holders send each request with their old tokens. Keys, values and waits come from the whole grammar.
       The suite holds fewer keys if --limits names a limit of locks, or if the server refuses one.
+      Up to ten keys get leases so long that a timer may overflow, and the suite releases them afterwards.
 
       In the history no held key is granted, tokens rise, and no held lock is refused its renewal or
       release. A key is free after its release or the end of its lease, and goes to its waiter. No wait

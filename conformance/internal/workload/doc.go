@@ -6,7 +6,8 @@
 //   - Contenders (contenders.go) compete for a few keys all the time. They wait, give up, renew, release early or late,
 //     and let leases expire.
 //   - The holder (holder.go) holds thousands of keys, and gets further keys in every way that a lock can come about. It
-//     doesn't renew these locks again, because a renewal would hide that a node has lost a lock.
+//     doesn't renew these locks again, because a renewal would hide that a node has lost a lock. A few of its leases
+//     are very long (verylong.go), and are released whatever becomes of the scenario (release.go).
 //   - In a cluster, each node has a renewer (renewers.go), which never leaves that node.
 //
 // At a limit of the target, the clients hold fewer keys and go on (limit.go).

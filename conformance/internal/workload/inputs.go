@@ -76,13 +76,14 @@ func (l *Workload) nonce(key string) string {
 	return drawBytes(l.random("nonce", key), protocol.MaxNonce, inNonce)
 }
 
-// drawDuration returns a duration of least or more. Many are just beyond what 16, 31 or 32 bits can count, where a
-// number that wraps would be short.
+// edges are what 16, 31 or 32 bits can count. Just beyond them, a number that wraps would be short.
+var edges = []time.Duration{
+	1 << 16 * time.Second, 1 << 31 * time.Millisecond, 1 << 32 * time.Millisecond,
+	(1 << 32 * time.Microsecond).Round(time.Millisecond),
+}
+
+// drawDuration returns a duration of least or more. Many are just beyond an edge.
 func drawDuration(random *rand.Rand, least time.Duration) time.Duration {
-	edges := []time.Duration{
-		1 << 16 * time.Second, 1 << 31 * time.Millisecond, 1 << 32 * time.Millisecond,
-		(1 << 32 * time.Microsecond).Round(time.Millisecond),
-	}
 	switch random.IntN(4) {
 	case 0:
 		return edges[random.IntN(len(edges))] + part(random, brief)

@@ -28,6 +28,7 @@ type Options struct {
 	Keys  int
 	Lease time.Duration
 	// AnyLease allows longer leases too, and the target's default. It is for a target that ends with its scenario.
+	// Without it, only the few keys of takeVeryLong get longer leases.
 	AnyLease bool
 	// ContendedLease is the longest lease of a contender.
 	ContendedLease time.Duration
@@ -90,6 +91,9 @@ func Start(w *suite.World, o Options) (*Workload, error) {
 		}
 	}
 	l.takeMany() // first, so that the holder gets some locks under any limit
+	if !o.AnyLease {
+		l.takeVeryLong()
+	}
 	l.startContenders()
 	if len(o.Nodes) > 1 && w.Target.Has["keep"] {
 		l.startRenewers()

@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
@@ -132,6 +134,79 @@ func TestAnInterruptReleasesEverything(t *testing.T) {
 	}
 }
 
+// A failure ends the workload while it holds its very long leases.
+func TestAFailureReleasesEverything(t *testing.T) {
+	const limit = 400
+	withServer(t, server.Config{Bug: "late-keep-counts", Held: limit, Longest: time.Hour}, func(t *testing.T, addr string) {
+		s := run(t.Context(), t, steps.Half(steps.Options{Addr: addr, Limits: map[string]int{"held": limit}}))
+		after := free(t, addr, limit)
+		if s.Outcome != report.Failed || after < limit {
+			t.Errorf("%s, and %d locks are left", s.Outcome, limit-after)
+		}
+	})
+}
+
+// runOwn runs the history with a step of the test.
+func runOwn(t *testing.T, addr string, step func(*suite.World) error) *report.Scenario {
+	t.Helper()
+	const feature = "Feature: f\nRule: 7.3 r\n@S-7.3-history @core @must\nScenario: s\nThen it runs"
+	half := steps.Half(steps.Options{Addr: addr})
+	half.FS = fstest.MapFS{"f.feature": {Data: []byte(feature)}}
+	half.Register = func(sc *godog.ScenarioContext, w *suite.World) {
+		sc.Step("^it runs$", func() error { return step(w) })
+	}
+	return run(t.Context(), t, half)
+}
+
+// losing is a connection that breaks when the answer with some text arrives, so that this answer is lost.
+type losing struct {
+	net.Conn
+	text string
+	lost func()
+}
+
+func (c losing) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if strings.Contains(string(p[:n]), c.text) {
+		c.lost()
+		return 0, io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+// The answer to the last very long acquire is lost. The scenario ends, and the server can't be reached for some time.
+func TestVeryLongLeasesAreReleasedAfterAnOutage(t *testing.T) {
+	const limit, veryLong = 100, 10
+	for outage, left := range map[time.Duration]int{3 * time.Second: 0, time.Minute: veryLong} {
+		withServer(t, server.Config{Held: limit, Longest: time.Hour}, func(t *testing.T, addr string) {
+			s := runOwn(t, addr, func(w *suite.World) error {
+				var backAt atomic.Int64
+				lost := func() { backAt.CompareAndSwap(0, int64(w.Now()+outage)) }
+				dial := func(ctx context.Context, addr string) (net.Conn, error) {
+					if w.Now() < time.Duration(backAt.Load()) {
+						return nil, io.ErrClosedPipe
+					}
+					nc, err := tcp.Dial(ctx, addr)
+					if err != nil || backAt.Load() != 0 {
+						return nc, err
+					}
+					return losing{nc, "very-long/renewed/4", lost}, nil
+				}
+				_, err := workload.Start(w, workload.Options{
+					Nodes: []workload.Node{{Name: "the server", Addr: addr}}, Dial: dial,
+					Lease: time.Minute, ContendedLease: time.Second, Promises: history.Promises{Late: time.Second},
+				})
+				return err
+			})
+			after := free(t, addr, limit)
+			told := strings.Contains(report.Transcript(s), fmt.Sprintf("could not release %d locks", veryLong))
+			if s.Outcome != report.Failed || limit-after != left || told != (left > 0) {
+				t.Errorf("after an outage of %v, %d locks are left: %s\n%s", outage, limit-after, s.Outcome, report.Transcript(s))
+			}
+		})
+	}
+}
+
 // standby answers each request after a delay.
 func standby(t *testing.T, delay time.Duration) (addr string) {
 	ln, err := tcp.Listen("127.0.0.1:0")
@@ -157,7 +232,6 @@ func standby(t *testing.T, delay time.Duration) (addr string) {
 }
 
 func TestAStallExcusesOnlyPriorityFailover(t *testing.T) {
-	const feature = "Feature: f\nRule: 7.3 r\n@S-7.3-history @core @must\nScenario: s\nThen it runs"
 	for _, c := range []struct {
 		delay  time.Duration
 		quorum bool
@@ -170,20 +244,15 @@ func TestAStallExcusesOnlyPriorityFailover(t *testing.T) {
 				Lease: time.Minute, ContendedLease: time.Second,
 				Promises: history.Promises{Quorum: c.quorum, Merged: suite.Settled, Late: suite.Answer},
 			}
-			half := steps.Half(steps.Options{Addr: addr})
-			half.FS = fstest.MapFS{"f.feature": {Data: []byte(feature)}}
-			half.Register = func(sc *godog.ScenarioContext, w *suite.World) {
-				sc.Step("^it runs$", func() error {
-					load, err := workload.Start(w, o)
-					if err != nil {
-						return err
-					}
-					load.Change()
-					time.Sleep(2 * time.Second)
-					return load.Finish()
-				})
-			}
-			s := run(t.Context(), t, half)
+			s := runOwn(t, addr, func(w *suite.World) error {
+				load, err := workload.Start(w, o)
+				if err != nil {
+					return err
+				}
+				load.Change()
+				time.Sleep(2 * time.Second)
+				return load.Finish()
+			})
 			if s.Outcome != c.want || c.want == report.NotJudged && !strings.Contains(s.Reason, "two stalled") {
 				t.Errorf("%+v: %s %s", c, s.Outcome, s.Reason)
 			}

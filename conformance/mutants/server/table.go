@@ -235,7 +235,7 @@ func (s *Server) grant(k *key, w *waiter) {
 			delete(k.nonces, w.nonce)
 		}
 	}
-	s.lease(k, g, lease)
+	s.lease(k, g, s.overflowing(bugLongLeaseOverflows, lease))
 	if s.bug == bugLeaseFromRequest {
 		s.lease(k, g, lease-time.Since(w.asked))
 	}
@@ -514,7 +514,7 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 	switch {
 	case s.bug == bugKeepsOnce && k.held.keeps > 1, s.bug == bugKeepsFirstGrants && k.held.from != nil && k.held.from.queued:
 	default:
-		s.lease(k, k.held, from+lease)
+		s.lease(k, k.held, s.overflowing(bugLongKeepOverflows, from+lease))
 	}
 	line := protocol.AppendKeep(nil, []byte(k.name), k.held.token, lease)
 	if s.bug == bugKeepsAnsweredLate {

@@ -1,6 +1,6 @@
 // Package server has the steps that judge one running server, which may be in use.
-// They acquire only their own keys, with leases of at most 5 s, and release them
-// all.
+// They acquire only their own keys, and release them all. Only a few leases are
+// longer than 5 s.
 package server
 
 import (

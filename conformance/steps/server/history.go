@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// workloadLease is the longest lease that the suite takes at a server that may be in use.
+	// workloadLease is short, because the server may be in use. The workload gives only a few keys a longer lease.
 	workloadLease = 5 * time.Second
 	// contendedLease is short, so that a contended key changes hands several times.
 	contendedLease = 1200 * time.Millisecond
