@@ -1,7 +1,8 @@
 Feature: A mixed workload keeps its locks through faults
   The other scenarios each look at one lock and one fault. Here many clients use many keys while
-  one fault follows another, and the suite checks the history of all their requests and answers.
-  The run's --seed decides what the clients do. A failure shows the requests for the key that proves it.
+  faults follow and overlap each other, and the suite checks the history of all their requests and
+  answers. The run's --seed decides what the clients do, and how the faults overlap. A failure shows
+  the requests for the key that proves it.
 
   Rule: 12.6 A fault loses at most the last changes, and with a majority none
 
@@ -11,6 +12,12 @@ Feature: A mixed workload keeps its locks through faults
       They also use renewals, shares, nonces and values if the nodes list their profiles. Former
       holders send each request with their old tokens. Keys, values and durations come from the whole
       grammar. At each node one client renews all the time, also while that node starts or stops.
+      The clients hold fewer keys if a node refuses one for a limit.
+
+      The first crash, stop and pause of the active node each overlap with a fault of the standby of
+      highest priority. That standby is down and starts just before or just after that moment, or it is
+      paused. A crashed active node may start again at once. The third node always keeps running, so the
+      overlap allows no further loss.
 
       In the history no held key is granted, tokens rise, and no held lock is refused its renewal or
       release. A key is free after its release or the end of its lease, and goes to its waiter. No wait

@@ -139,7 +139,7 @@ func (l *Workload) serve(s *slot, requests []history.Request, answers []history.
 		if mayHaveQueued || refusedSince == history.Never {
 			refusedSince = now
 		}
-		if now-refusedSince > 2*l.Late {
+		if now-refusedSince > 2*l.late() {
 			l.failUnserved(todo[0], now-refusedSince)
 		}
 		l.moveOn(s, node, redirect)
@@ -149,17 +149,23 @@ func (l *Workload) serve(s *slot, requests []history.Request, answers []history.
 
 // await waits for the end of a call. An acquire without a limit may take any time, so the history judges it.
 func (l *Workload) await(c *call) bool {
-	var overdue <-chan time.Time
-	if c.Op != 'A' || c.Wait != 0 {
-		overdue = time.After(c.Wait + l.Late)
+	late := l.late()
+	for left := c.Wait + late; left > 0; {
+		var overdue <-chan time.Time
+		if c.Op != 'A' || c.Wait != 0 {
+			overdue = time.After(left)
+		}
+		select {
+		case <-c.done:
+			return true
+		case <-overdue:
+		case <-l.ctx.Done():
+			return false
+		}
+		allowed := l.late()
+		left, late = allowed-late, allowed // an outage has moved the limit
 	}
-	select {
-	case <-c.done:
-		return true
-	case <-overdue:
-		l.fail(l.overdue(l.Late, fmt.Sprintf("an answer that is at most %v late", l.Late), l.showCall(c.Call)))
-	case <-l.ctx.Done():
-	}
+	l.fail(l.overdue(l.Late, fmt.Sprintf("an answer that is at most %v late", late.Round(time.Millisecond)), l.showCall(c.Call)))
 	return false
 }
 

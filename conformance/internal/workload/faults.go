@@ -70,9 +70,31 @@ func (l *Workload) Resume(node int, resume func() error) error {
 	err := l.Do(node, "is resumed", resume)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.faults[len(l.faults)-1].Resumed = before
+	paused := slices.IndexFunc(l.faults, func(f history.Fault) bool { return f.Node == node && f.Resumed == history.Never })
+	l.faults[paused].Resumed = before
 	l.avoided = none
 	return err
+}
+
+// Outage records that the cluster need not serve until do returns, because it may wait for a node that starts. Answers
+// and the ends of leases may be later by that time (SPEC.md 12.4).
+func (l *Workload) Outage(do func() error) error {
+	l.mu.Lock()
+	l.outageSince = l.w.Now()
+	l.mu.Unlock()
+	err := do()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.outages += l.w.Now() - l.outageSince
+	l.outageSince = history.Never
+	return err
+}
+
+// late is Late with the outages until now.
+func (l *Workload) late() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.Late + l.outages + max(l.w.Now()-l.outageSince, 0)
 }
 
 // Split records that partitions begin. Until Merge, each node may have a table of its own, so don't call Verify.

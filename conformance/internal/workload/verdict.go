@@ -88,9 +88,11 @@ func (l *Workload) lastCheck() error {
 
 // history returns a copy of the history.
 func (l *Workload) history() *history.History {
+	promises := l.Promises
+	promises.Late = l.late()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h := &history.History{Faults: slices.Clone(l.faults), Splits: slices.Clone(l.splits), Now: l.w.Now(), Promises: l.Promises}
+	h := &history.History{Faults: slices.Clone(l.faults), Splits: slices.Clone(l.splits), Now: l.w.Now(), Promises: promises}
 	copies := make([]history.Call, len(l.calls))
 	for i, c := range l.calls {
 		copies[i] = *c

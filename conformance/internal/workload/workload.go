@@ -65,6 +65,9 @@ type Workload struct {
 	stalls  []stall
 	problem error // the first failure that needs no history
 
+	outages     time.Duration // the sum of those that have ended
+	outageSince time.Duration // or Never
+
 	steady       []lock   // all of takeSteadily
 	steadilyHeld holdings // those of them that have their long lease
 }
@@ -74,7 +77,7 @@ const none = -1
 
 // Start takes the holder's keys, and starts the contenders. The end of the scenario closes the connections.
 func Start(w *suite.World, o Options) (*Workload, error) {
-	l := &Workload{Options: o, w: w, finishing: make(chan struct{}), avoided: none}
+	l := &Workload{Options: o, w: w, finishing: make(chan struct{}), avoided: none, outageSince: history.Never}
 	l.ctx, l.cancel = context.WithCancel(w.Context())
 	for i := range l.slots {
 		l.slots[i] = newSlot(i+1, 0)
@@ -125,7 +128,7 @@ func (l *Workload) Finish() error {
 		close(done)
 	}()
 	// A waiter may stand behind a lease that expires, and behind a grant whose answer was lost.
-	limit := time.After(2 * (l.ContendedLease + l.Late))
+	limit := time.After(2 * (l.ContendedLease + l.late()))
 	for {
 		select {
 		case <-done:

@@ -102,6 +102,8 @@ func (f *front) begin() {
 		text, _ := os.ReadFile(name)
 		os.WriteFile(name, append(text, '.'), 0o644)
 		f.last = uint64(len(text))
+	case emptyNodeElected:
+		f.meetElection()
 	case noWitness, neverStepsDown:
 		if f.standby() {
 			f.watches = true
@@ -250,6 +252,8 @@ func (f *front) toNode(r []string) []string {
 	switch {
 	case f.fault == noReplication && strings.Contains("ARKC", r[0]) && r[1] != "?":
 		r[1] += fmt.Sprintf("~%d", f.index)
+	case f.fault == emptyNodeElected:
+		r[1] = f.keyAtNode(r[1])
 	case f.fault == defaultShortens && r[0] == "K" && len(r) == 4 && r[3] == "0":
 		r[3] = "30"
 	case f.fault == noncesForgotten && r[0] == "A" && len(r) == 5:
@@ -265,6 +269,11 @@ func (f *front) toClient(c *client, a []string) []string {
 	if f.fault == noReplication {
 		for i := range a {
 			a[i] = strings.TrimSuffix(a[i], fmt.Sprintf("~%d", f.index))
+		}
+	}
+	if f.fault == emptyNodeElected {
+		for i := range a {
+			a[i] = strings.Replace(a[i], keysAfter, keysBefore, 1)
 		}
 	}
 	asked := c.asker(a)

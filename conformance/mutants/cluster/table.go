@@ -54,6 +54,7 @@ var Mutants = []mutants.Mutant{
 	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: mergeUndoesKeeps, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: keepsAfterHandoff, Clause: "12.1", Fails: []string{"N-12.6-history"}},
+	{Name: emptyNodeElected, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
 	{Name: higherStepsDown, Clause: "12.6", Fails: []string{"N-12.6-lower-steps-down"}},
 	{Name: waitersStranded, Clause: "12.3", Fails: []string{"N-12.6-waiters-told"}},

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -30,7 +31,8 @@ const (
 type faults struct {
 	*scenario
 	workload *workload.Workload
-	verified int // the node that was active when the held keys were tried last
+	random   *rand.Rand // chooses the overlaps
+	verified int        // the node that was active when the held keys were tried last
 }
 
 // historySteps registers the steps of the mixed workload.
@@ -59,6 +61,7 @@ func (f *faults) start(keys int) (err error) {
 	for _, n := range f.c.Nodes() {
 		o.Nodes = append(o.Nodes, workload.Node{Name: f.label(n.ID), Addr: n.Advertise})
 	}
+	f.random = rand.New(rand.NewPCG(uint64(f.w.Seed), 0))
 	f.verified = f.active
 	f.workload, err = workload.Start(f.w, o)
 	return err
@@ -75,10 +78,15 @@ func (f *faults) logsAdvice() string {
 // patience is how long the cluster may take to recover. Other scenarios check the failover time itself.
 func (f *faults) patience() time.Duration { return f.t.FailoverWithin + suite.Settled }
 
-// eachNode hits each node once. The active node comes first whenever it is one of those that are left.
+// eachNode hits each node once. The active node comes first whenever it is one of those that are left. The first fault
+// overlaps with another one.
 func (f *faults) eachNode(how string) error {
-	hit := map[string]func(id int) error{"crashes": f.crashAndStart, "stops": f.stopAndStart, "pauses": f.pauseAndResume}[how]
-	left := []int{1, 2, 3}
+	hit := map[string]func(int, secondFault) error{"crashes": f.crashAndStart, "stops": f.stopAndStart, "pauses": f.pauseAndResume}[how]
+	done, err := f.hitBoth(how, hit)
+	if err != nil {
+		return err
+	}
+	left := slices.DeleteFunc([]int{1, 2, 3}, func(id int) bool { return slices.Contains(done, id) })
 	for len(left) > 0 {
 		err := f.agree()
 		if err == nil && (how == "pauses" && f.active != f.verified || f.mayBeActive(left[0])) {
@@ -88,7 +96,7 @@ func (f *faults) eachNode(how string) error {
 			return err
 		}
 		next := max(slices.Index(left, f.active), 0)
-		err = hit(left[next])
+		err = hit(left[next], secondFault{})
 		if err != nil {
 			return err
 		}
@@ -142,25 +150,30 @@ func (f *faults) crash(id int) error {
 	return f.workload.Crash(id-1, f.does(id, "killed"))
 }
 
-func (f *faults) crashAndStart(id int) error {
-	return inOrder(func() error { return f.crash(id) }, f.agree, f.verify, f.change, f.harmless(id, "started"))
+func (f *faults) crashAndStart(id int, second secondFault) error {
+	crash := func() error { return f.crash(id) }
+	err := inOrder(f.failOver(second, crash), f.verify, f.change)
+	if err != nil || second.startsIt {
+		return err
+	}
+	return f.harmless(id, "started")()
 }
 
-func (f *faults) stopAndStart(id int) error {
+func (f *faults) stopAndStart(id int, second secondFault) error {
 	ends := func() error { return f.ends(f.label(id)) }
-	return inOrder(f.harmless(id, "asked to stop"), ends, f.agree, f.verify, f.change, f.harmless(id, "started"))
+	return inOrder(f.failOver(second, f.harmless(id, "asked to stop"), ends), f.verify, f.change, f.harmless(id, "started"))
 }
 
 // pauseAndResume pauses a node for so long that the others take it for dead.
-func (f *faults) pauseAndResume(id int) error {
+func (f *faults) pauseAndResume(id int, second secondFault) error {
 	resumeAt := f.w.Now() + suite.Alone
 	leave := func() error {
 		f.workload.Leave(id - 1)
 		return nil
 	}
 	return inOrder(
-		func() error { return f.workload.Pause(id-1, f.does(id, "paused")) },
-		f.agree, leave, f.verify, f.change,
+		f.failOver(second, func() error { return f.workload.Pause(id-1, f.does(id, "paused")) }),
+		leave, f.verify, f.change,
 		func() error { return f.w.SleepUntil(resumeAt) },
 		func() error { return f.workload.Resume(id-1, f.does(id, "resumed")) },
 	)
@@ -200,7 +213,10 @@ func (f *faults) verify() error {
 func (f *faults) agree() error { return f.agreeAmong(f.alive()) }
 
 func (f *faults) agreeAmong(asked []*rig.Node) error {
-	limit := max(f.patience(), f.t.StartWithin)
+	return f.agreeWithin(max(f.patience(), f.t.StartWithin), asked)
+}
+
+func (f *faults) agreeWithin(limit time.Duration, asked []*rig.Node) error {
 	end := f.w.Now() + limit
 	for {
 		active, seen := f.askNodes(asked)
