@@ -141,7 +141,7 @@ func (l *Workload) takeMany() {
 func (l *Workload) takeSteadily() {
 	for i := 0; l.rest(steadyEvery); i++ {
 		lease := long
-		if i%2 == 1 && l.due != nil {
+		if i%2 == 1 && l.hasRoomForDue() {
 			lease = medium
 		}
 		request := l.acquire(fmt.Sprintf("steady/%d", i), lease)
@@ -212,6 +212,7 @@ func (l *Workload) Change() {
 		newKeys(held, "permits", long, l.takePermits)
 	}
 	changing.Wait()
+	h.free = append(h.free, l.tell('R', l.takeOldest(0))...)
 }
 
 // abandon releases keys after a waiter has given up, so that they must be free.

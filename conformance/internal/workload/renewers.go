@@ -42,6 +42,14 @@ func (l *Workload) renewAt(node int, lasting lock) {
 	}
 }
 
+// hasRoomForDue reports whether there are renewers, and whether the target's limit allows for the locks that wait for them.
+func (l *Workload) hasRoomForDue() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lowLimit := l.steadilyHeld.capped && l.steadilyHeld.most < mostDue
+	return l.due != nil && !lowLimit
+}
+
 // renewLater makes a lock with the lease medium due after a random time. A partition may begin meanwhile, so that both
 // sides know the lock and only one of them renews it.
 func (l *Workload) renewLater(k lock) {

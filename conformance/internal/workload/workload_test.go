@@ -222,7 +222,7 @@ func standby(t *testing.T, delay time.Duration) (addr string) {
 			}
 			go func() {
 				for in := bufio.NewScanner(nc); in.Scan(); time.Sleep(delay) {
-					request := strings.Fields(in.Text())
+					request := strings.Split(in.Text(), " ")
 					_, _ = fmt.Fprintln(nc, "M", request[0], request[1], "127.0.0.1:1")
 				}
 			}()
@@ -255,6 +255,65 @@ func TestAStallExcusesOnlyPriorityFailover(t *testing.T) {
 			})
 			if s.Outcome != c.want || c.want == report.NotJudged && !strings.Contains(s.Reason, "two stalled") {
 				t.Errorf("%+v: %s %s", c, s.Outcome, s.Reason)
+			}
+		})
+	}
+}
+
+// twoNodes describes a cluster with a quorum, so that no stall excuses a failure.
+func twoNodes(active, standby string) workload.Options {
+	return workload.Options{
+		Nodes: []workload.Node{{Name: "one", Addr: active}, {Name: "two", Addr: standby}},
+		Dial:  tcp.Dial,
+		Lease: time.Minute, ContendedLease: time.Second,
+		Promises: history.Promises{Quorum: true, Late: 2 * time.Second},
+	}
+}
+
+// The long leases would fill the cluster: at once under the first limit, and after some time under the second.
+func TestTheLongLeasesLeaveRoomAtALimit(t *testing.T) {
+	const keys = 200
+	for _, limit := range []int{120, 300} {
+		withServer(t, server.Config{Held: limit}, func(t *testing.T, addr string) {
+			o := twoNodes(addr, standby(t, 0))
+			o.Keys = keys
+			room := 0
+			s := runOwn(t, addr, func(w *suite.World) error {
+				load, err := workload.Start(w, o)
+				if err != nil {
+					return err
+				}
+				for range 5 {
+					time.Sleep(time.Second)
+					load.Change()
+				}
+				room = free(t, addr, limit)
+				return load.Finish()
+			})
+			if s.Outcome != report.Passed || room < limit/10 {
+				t.Errorf("limit %d: %s with room for %d locks: %s %v", limit, s.Outcome, room, s.Reason, s.Failure)
+			}
+		})
+	}
+}
+
+func TestAnAnswerMayBeLateByAnOutage(t *testing.T) {
+	const delay = 3 * time.Second
+	for outage, want := range map[time.Duration]report.Outcome{delay / 6: report.Failed, delay: report.Passed} {
+		withServer(t, server.Config{}, func(t *testing.T, addr string) {
+			o := twoNodes(addr, standby(t, delay))
+			s := runOwn(t, addr, func(w *suite.World) error {
+				load, err := workload.Start(w, o)
+				if err != nil {
+					return err
+				}
+				time.Sleep(delay / 6) // a request is on its way before the outage begins
+				_ = load.Outage(func() error { return w.Sleep(outage) })
+				time.Sleep(delay - outage)
+				return load.Finish()
+			})
+			if s.Outcome != want {
+				t.Errorf("with an outage of %v: %s %s %v", outage, s.Outcome, s.Reason, s.Failure)
 			}
 		})
 	}
