@@ -30,8 +30,8 @@ func (l *Workload) releaseRest(ctx context.Context) {
 	}
 }
 
-// unreleased returns the requests that end what may still be held, apart for the keys that may have a very long lease.
-// An acquire of such a key may have been granted without an answer. Only its nonce can end that grant (SPEC.md 6.6).
+// unreleased returns the requests that end what may still be held, with those for the keys of takeVeryLong in their own
+// list. An acquire may have been granted without an answer. Only its nonce can end that grant (SPEC.md 6.6).
 func (l *Workload) unreleased() (veryLong, others []history.Request) {
 	due := map[history.Request]bool{}
 	for _, c := range l.history().Calls {

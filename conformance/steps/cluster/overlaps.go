@@ -1,12 +1,5 @@
 package cluster
 
-// In each round of the history, a fault of the successor overlaps the fault of the active node. The successor is the
-// standby of highest priority, so it is the node that a careless election or handoff would choose.
-//
-// The third node is never touched, and has had the time to get every change. So the cluster may lose only its last
-// changes, as in a single fault (SPEC.md 12.6). With a quorum, all disks survive (SPEC.md 12.7). No overlap lets a running
-// standby fall behind before an election, or kills a node that may just have taken over. SPEC.md promises too little then.
-
 import (
 	"slices"
 	"time"
@@ -14,13 +7,20 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
+// In each round of the history, a fault of the successor overlaps the fault of the active node. The successor is the
+// standby of highest priority, so it is the node that a careless election or handoff would choose.
+//
+// The third node is never touched, and has had the time to get every change. So the cluster may lose only its last
+// changes, as in a single fault (SPEC.md 12.6). With a quorum, all disks survive (SPEC.md 12.7). No overlap lets a running
+// standby fall behind before an election, or kills a node that may just have taken over. SPEC.md promises too little then.
+
 // longestGap limits the time between two faults. It is well below the time for which an election waits for a silent node.
 const longestGap = 200 * time.Millisecond
 
 // secondFault is what happens just before and just after the fault of a node. The zero value stands for a single fault.
 type secondFault struct {
 	before, after []func() error
-	startsIt      bool // after starts that node again
+	startsIt      bool // whether after starts that node again
 }
 
 // overlapKind is a way in which two faults overlap.
