@@ -18,6 +18,12 @@ func init() {
 
 // Mutants lists the wrong nodes. Each names the scenario that was made for its rule.
 var Mutants = []mutants.Mutant{
+	// The history takes longest, so its mutants start first.
+	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+	{Name: mergeUndoesKeeps, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+	{Name: keepsAfterHandoff, Clause: "12.1", Fails: []string{"N-12.6-history"}},
+	{Name: emptyNodeElected, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+
 	{Name: lowerAfterFailover, Clause: "8.1", Fails: []string{"N-8.1-failover"}},
 	{Name: tokenTwice, Clause: "8.1", Fails: []string{"N-8.1-failover"}},
 	{Name: lowerAfterRestart, Clause: "8.1", Fails: []string{"N-8.1-all-restarted"}},
@@ -51,10 +57,6 @@ var Mutants = []mutants.Mutant{
 	{Name: defaultShortens, Clause: "7.1", Fails: []string{"N-7.1-default-keep"}},
 	{Name: wokenServes, Clause: "12.5", Fails: []string{"N-12.5-woken"}},
 	{Name: noReplication, Clause: "12.6", Fails: []string{"N-12.6-replicated"}},
-	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
-	{Name: mergeUndoesKeeps, Clause: "12.6", Fails: []string{"N-12.6-history"}},
-	{Name: keepsAfterHandoff, Clause: "12.1", Fails: []string{"N-12.6-history"}},
-	{Name: emptyNodeElected, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
 	{Name: higherStepsDown, Clause: "12.6", Fails: []string{"N-12.6-lower-steps-down"}},
 	{Name: waitersStranded, Clause: "12.3", Fails: []string{"N-12.6-waiters-told"}},
