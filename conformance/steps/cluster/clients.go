@@ -406,8 +406,12 @@ func (s *scenario) firstMoved(where, how string) error {
 			return err
 		}
 	}
-	if a, err := y.Answer('A', s.w.Key("line"), suite.Answer); err != nil || a.Op != 'A' {
+	first, err := y.Answer('A', s.w.Key("line"), suite.Answer)
+	if err != nil {
 		return y.Missing("the key, and a place in its queue", err)
+	}
+	if first.Op != 'A' {
+		return s.w.Fail("Yan to get the key, and a place in its queue", first.Text)
 	}
 	end := s.w.Now() + suite.Stopped
 	for i := 0; s.w.Now() < end; i++ {
