@@ -16,7 +16,7 @@ import (
 type common struct {
 	Profile     []string `help:"Judge these profiles. Default: the profiles that the target lists." placeholder:"core,keep"`
 	Tags        string   `help:"Run only scenarios with these tags or ids: a comma means or, && means and, ~ means not. A partial run certifies nothing." placeholder:"@S-6.2-fifo,@keep&&~@timed"`
-	Seed        int64    `help:"Seed for the order of the scenarios. Default: random, and printed."`
+	Seed        int64    `help:"Seed for the order of the scenarios, and for the mixed workloads. Default: random, and printed."`
 	Concurrency int      `help:"How many scenarios run at once. The default depends on the kind of target."`
 
 	KnownFailures string `type:"existingfile" placeholder:"FILE" help:"Scenarios that are known to fail: an id or a pattern, # and a part of the failure's text on each line. They still run; one that passes or fails in another way is an error."`

@@ -983,7 +983,7 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 	}
 	for {
 		c.mu.Lock()
-		if l.lost || l.released || c.closed {
+		if l.lost || l.released || l.detached || c.closed {
 			c.mu.Unlock()
 			return fail("not_held", unsure, "")
 		}
@@ -1071,6 +1071,9 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 		if movesOn {
 			unsure = "maybe"
 			continue
+		}
+		if ctx.Err() != nil && c.f.CancelledKeepHangs {
+			c.wait(time.Now().Add(time.Hour), nil, func() bool { return c.closed })
 		}
 		if ctx.Err() != nil {
 			return fail("cancelled", "maybe", "")

@@ -38,7 +38,8 @@ func matrix() *mutants.Matrix {
 			"C-13.1-one-each", "C-13.4-cycle", "C-13.5-out-of-the-rotation", "C-13.6-fields", "C-13.7-moves-on", "C-13.7-all-refuse",
 			"C-13.8-listed", "C-13.11-keep-again", "C-13.12-not-held", "C-13.12-each-its-own-answer", "C-3.2-other-order", "C-8.4-token",
 		},
-		Own: 1, Witnesses: true, Record: "fails.txt", At: 12, Concurrency: 24,
+		Mixed: "C-13.11-history",
+		Own:   1, Witnesses: true, Record: "fails.txt", At: 12, Concurrency: 24,
 	}
 	for _, c := range Mutants {
 		x.Mutants = append(x.Mutants, mutants.Mutant{Name: c.Name, Clause: c.Clause, Fails: c.Fails, Sometimes: c.Sometimes})

@@ -42,7 +42,9 @@ func (l *lock) capped(lease time.Duration) time.Duration {
 // abandon leaves a keep unanswered. A right client ignores the late answer.
 func (l *lock) abandon(r *request, lease time.Duration) {
 	c := l.c
-	l.leftUnanswered(lease)
+	if !c.f.SilenceSetsNoCap || !r.c.silent {
+		l.leftUnanswered(lease)
+	}
 	r.late = func(x answer) {
 		switch {
 		case x.field(0) != "K":

@@ -92,6 +92,7 @@ type Faults struct {
 	HandsOutTheEnded   bool // returns a lock whose lease has expired
 	AsksWithTheOld     bool // reuses the nonce of an expired grant
 	KeepFromRead       bool
+	CancelledKeepHangs bool // its call never ends
 	KeepOnce           bool
 	KeepNotHeldIgnored bool
 	LateKeepRevives    bool
@@ -100,6 +101,7 @@ type Faults struct {
 	NoKeepMargin       bool // likewise for a keep
 	NotLowered         bool // by a shorter keep, before its answer
 	NotCapped          bool // by an unanswered keep
+	SilenceSetsNoCap   bool // only a keep whose connection ends sets the cap
 	FirstLostKeepCaps  bool // a later one doesn't, even if it is shorter
 	LastLostKeepCaps   bool // it replaces the cap of an earlier one, even if it is longer
 	FirstKeepForgotten bool // a keep that was lost before the lock was handed out caps nothing
@@ -222,6 +224,7 @@ type Faults struct {
 	LostNotDetached  bool // although the call succeeds
 	KeepBeforeClaim  bool
 	ClaimLossIgnored bool
+	DetachKeepsClaim bool // and goes on renewing it
 	OutlivesTheClaim bool // releases the lock after the claim has ended
 	ClaimUnrecorded  bool
 	RecordNotAwaited bool // sends the R with the F

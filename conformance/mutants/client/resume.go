@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file has as much of SPEC.md 13.22 as the scenarios need: keys are short, and a resumed lock is not passed on again.
+// This file has as much of SPEC.md 13.22 as the scenarios need: keys are short.
 
 // detach passes a lock on, even a lost one.
 func (l *lock) detach() {
@@ -15,6 +15,9 @@ func (l *lock) detach() {
 	defer c.mu.Unlock()
 	ignored := c.f.DetachIgnored || l.lost && c.f.LostNotDetached
 	l.detached = !ignored
+	if l.detached && l.claim != nil && !c.f.DetachKeepsClaim {
+		go func() { _ = l.claim.release(context.Background()) }()
+	}
 }
 
 // passedOn reports whether another client may have resumed the lock, so that nothing may be sent for it.
@@ -61,7 +64,7 @@ func (l *lock) claimLost() {
 }
 
 func (l *lock) renewClaim(lease time.Duration) {
-	ended := func() bool { return l.lost || l.released || l.c.closed }
+	ended := func() bool { return l.lost || l.released || l.detached && !l.c.f.DetachKeepsClaim || l.c.closed }
 	for !l.c.wait(time.Now().Add(lease/3), nil, ended) {
 		f := l.claim.keep(context.Background(), lease)
 		if f != nil {

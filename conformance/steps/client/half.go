@@ -90,6 +90,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s.registerPassingOn(sc)
 	s.registerPeriods(sc)
 	s.registerSafe(sc)
+	s.registerHistory(sc)
 	s.registerTwoHolders(sc)
 	s.registerProcesses(sc)
 }
