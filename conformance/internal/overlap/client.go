@@ -27,6 +27,8 @@ type command struct {
 	position int
 	// isGivenUp says that the client may release the command's lock without a further command.
 	isGivenUp bool
+	// hasStopped says that the user of the command's lock has ended the work, or was told to. That may precede the reply.
+	hasStopped bool
 }
 
 // commandID names a command among those of all testees.
@@ -118,7 +120,7 @@ func (u *users) commanded(e report.Event) {
 	if h == nil || !endsWork {
 		return
 	}
-	h.hasStopped = true
+	h.acquire.hasStopped = true
 	if c.Do != "detach" && !h.isDetached {
 		h.acquire.isGivenUp = true
 	}
@@ -129,7 +131,7 @@ func (u *users) replied(e report.Event) {
 	if json.Unmarshal([]byte(e.Text), &r) != nil {
 		return
 	}
-	lost := u.holders[commandID{e.Conn, r.Lock}]
+	lost := u.commands[commandID{e.Conn, r.Lock}]
 	if lost != nil {
 		lost.hasStopped = true
 	}
@@ -149,7 +151,7 @@ func (u *users) replied(e report.Event) {
 	case h == nil || h.isDetached:
 	case c.Do == "detach":
 		h.isDetached = true
-	case c.Do == "keep" && !h.hasStopped:
+	case c.Do == "keep" && !h.acquire.hasStopped:
 		u.counted(h, r, h.lease.confirmedSince(c.at))
 	case c.Do == "lock":
 		u.questioned(h, c, r)
@@ -160,7 +162,7 @@ func (u *users) questioned(h *holder, question *command, r testee.Reply) {
 	if r.Held != nil && *r.Held {
 		u.counted(h, r, question.at)
 	}
-	if !h.hasStopped {
+	if !h.acquire.hasStopped {
 		u.stillUntold(h, question)
 	}
 }

@@ -152,10 +152,11 @@ func TestFindingsOfMixedCalls(t *testing.T) {
 		"a second resume takes over": {resumedTwice + `3 < {"id":6,"ok":true,"held":false}
 			4 > {"id":7,"do":"release","lock":4}
 			4 < R door 7`, ""},
-		"both resumes hold": {resumedTwice + `3 < {"id":6,"ok":true,"held":true,"expires_in_ms":1000}`, "proven: each grant to have one user"},
-		"a stalled client":  {holds + asksLater, ""},
-		"the user is told":  {holds + asksLate + `62 < {"event":"lost","lock":1}` + "\n" + asksLater, ""},
-		"the user is not":   {holds + asksLate + asksLater, "the user to be told"},
+		"both resumes hold":                   {resumedTwice + `3 < {"id":6,"ok":true,"held":true,"expires_in_ms":1000}`, "proven: each grant to have one user"},
+		"a stalled client":                    {holds + asksLater, ""},
+		"the user is told":                    {holds + asksLate + `62 < {"event":"lost","lock":1}` + "\n" + asksLater, ""},
+		"a lock that comes with no time left": {strings.Replace(holds, "59400", "0", 1) + asksLate + asksLater, ""},
+		"the user is not":                     {holds + asksLate + asksLater, "the user to be told"},
 		"the first key is renewed": {hasFirstKey + `1.5 < K door 7 2
 			1.5 > K door 7 2
 			` + getsSecondKey, ""},

@@ -16,7 +16,6 @@ type holder struct {
 	lease   *lease
 	// The user has certainly had the lock between these times, if the second is the later one.
 	from, until time.Duration
-	hasStopped  bool // the user has ended the work, or was told to
 	isDetached  bool
 	// untoldAt is when the client has first answered a question after the lease, without having told the user.
 	untoldAt time.Duration
@@ -48,6 +47,9 @@ func (u *users) handedOut(id commandID, c *command, r testee.Reply) {
 		u.prove(c, "the client to hand out no grant that it has released (SPEC.md 13.10)", "lock %d is such a grant", c.ID)
 	case int(l.grant().to.Share) > allowedHolders(c):
 		u.prove(c, "a grant that admits no more holders than its user asked for (SPEC.md 6.7)", "lock %d admits more", c.ID)
+	}
+	if r.ExpiresInMS != nil && *r.ExpiresInMS <= 0 {
+		c.hasStopped = true // a stalled testee may have missed the report of this loss
 	}
 	u.counted(u.hold(id, c, l), r, l.grant().sent)
 }
