@@ -77,7 +77,11 @@ function told(holder: stile.Holder | null): object {
 const tokensOf = (all: stile.LockSet) => Object.fromEntries([...all.tokens].map(([key, token]) => [key, String(token)]));
 
 function granted(id: number, held: stile.Lock | stile.LockSet): object {
-	held.signal.addEventListener("abort", () => say({ event: "lost", lock: id }));
+	const tell = () => say({ event: "lost", lock: id });
+	held.signal.addEventListener("abort", tell);
+	if (held.signal.aborted) {
+		tell();
+	}
 	if ("tokens" in held) {
 		sets.set(id, held);
 		return { ok: true, tokens: tokensOf(held) };
