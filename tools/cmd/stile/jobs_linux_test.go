@@ -173,6 +173,10 @@ func readerRows() map[string]row {
 			how: steps{send("stile", s)}, gone: "reader",
 		}
 	}
+	rows["reader/command-only/of-a-daemon"] = row{
+		flags: "--grace 300ms --signal-command-only", command: "bash job", job: "trap 'exit 0' HUP\n" + writesToAReader + "while :; do sleep 0.05; done",
+		how: steps{send("stile", syscall.SIGHUP)}, stay: "reader daemon", says: []string{isLeft},
+	}
 	rows["reader/command-only/no-signal"] = row{
 		flags: "--grace 300ms --signal-command-only", command: "bash job", job: writesToAReader, stay: "reader daemon", says: []string{isLeft},
 	}

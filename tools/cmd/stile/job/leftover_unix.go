@@ -162,8 +162,9 @@ func (r *run) endLeftovers() bool {
 // readersMayStay reports whether idle readers are left running. In a job that was interrupted or has failed, a reader
 // may be the work itself, as in `list | worker &`. But a daemon of a failed job would die with the reader of its output.
 func (r *run) readersMayStay() bool {
-	wasStopped := r.askedToStop || r.wasSpared || slices.Contains(stopStatuses, r.out.Status)
-	return !wasStopped && (r.out.Status == 0 || r.job.hasDaemon())
+	wasStopped := r.askedToStop || slices.Contains(stopStatuses, r.out.Status)
+	hasFinished := r.out.Status == 0 && !r.wasSpared
+	return !wasStopped && (hasFinished || r.job.hasDaemon())
 }
 
 // reads is the test for a reader. A process whose input is closed may have read all of it, so
