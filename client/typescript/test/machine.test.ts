@@ -589,6 +589,15 @@ test("a lease is renewed after a third of it, for as long as the lock is held", 
 	assert.equal(caller.lostAt, Number.POSITIVE_INFINITY, "a release is no loss");
 });
 
+test("a renewal asks for the whole lease after a grant with less left", () => {
+	const world = new World(2, {}, (a, b) => {
+		a.script = b.script = but("A", () => "A door 7 80");
+	});
+	world.acquire("door", { lease: 100_000, renews: true });
+	world.run(30_000);
+	assert.equal(last(world, "K").line, "K door 7 100");
+});
+
 test("a renewal that is answered with a shorter lease does not become a flood", () => {
 	const world = new World(2, {}, (a, b) => {
 		a.script = b.script = but("K", (line) => `${line.slice(0, line.lastIndexOf(" "))} 3`);

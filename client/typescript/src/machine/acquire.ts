@@ -468,6 +468,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private granted(request: Request, answer: wire.Answer, now: number): void {
 		const { conn } = request;
 		const grant = new Grant(this.machine, conn, this.key, answer.token, answer.leaseMs);
+		grant.firstRenewalMs = this.leaseMs;
 		if (!this.isInternal) {
 			this.machine.shortened.check(this.key, this.leaseMs, answer.leaseMs, now - this.began);
 		}

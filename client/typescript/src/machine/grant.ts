@@ -50,6 +50,9 @@ export class Grant implements RenewedGrant {
 	/** Its holder's own release then sends nothing, because that could overtake the first release and make it fail. */
 	isReleasedByToken = false;
 
+	/** The lease of the acquire, until a keep is answered. A grant names only what was left (SPEC.md 13.22). */
+	firstRenewalMs = 0;
+
 	private maxHoldMs: number | undefined;
 	private leastNotice = 0; // a leader's notice before the leases began to shrink
 	renews = false;
@@ -285,6 +288,7 @@ export class Grant implements RenewedGrant {
 	kept(request: Request, leaseMs: number, now: number): boolean {
 		if (this.check(now)) {
 			this.leaseMs = leaseMs;
+			this.firstRenewalMs = 0;
 			this.conn = request.conn;
 			this.keptAt = now;
 			this.lease(request.sent, leaseMs);

@@ -21,6 +21,7 @@ export interface KeptGrant {
 	readonly token: string;
 	readonly name: string;
 	readonly leaseMs: number;
+	readonly firstRenewalMs: number;
 	readonly expires: number;
 	readonly isClaim: boolean;
 	wholeLeaseMs: number;
@@ -62,7 +63,7 @@ export class Keep extends Call<KeepHost> implements Owner {
 		readonly record = "",
 	) {
 		super(grant.machine, notify);
-		this.leaseMs = leaseMs || Math.max(1, grant.leaseMs);
+		this.leaseMs = leaseMs || grant.firstRenewalMs || Math.max(1, grant.leaseMs);
 		this.askedMs = leaseMs;
 	}
 

@@ -73,6 +73,7 @@ public final class Grant {
   long answeredAt;
 
   boolean renews;
+  private boolean wasKept;
   private boolean ended;
   boolean released;
 
@@ -108,6 +109,12 @@ public final class Grant {
 
   public long leaseMillis() {
     return leaseMillis;
+  }
+
+  /** Returns what a renewal asks for. A grant names only what was left: SPEC.md 13.22. */
+  long renewalMillis() {
+    boolean asksAsAcquired = !wasKept && terms.leaseMillis() > 0;
+    return asksAsAcquired ? terms.leaseMillis() : Math.max(1, leaseMillis);
   }
 
   /** Returns what is left of the lease, or 0 if the lock is released or lost. */
@@ -480,6 +487,7 @@ public final class Grant {
           machine.shortened.check(
               this, terms.key(), keep.leaseMillis(), millis, now - request.sentAt);
         }
+        wasKept = true;
         setLease(request.sentAt, millis);
       }
     }

@@ -48,9 +48,8 @@ public final class Renewal {
       grant.machine.warn(
           "a lock was never closed", grant + " " + fate + ": its lease will run out");
     } else {
-      grant.keep(
-          new Keep(grant.machine, grant, Math.max(1, grant.leaseMillis), Keep.Purpose.AUTOMATIC),
-          now);
+      var keep = new Keep(grant.machine, grant, grant.renewalMillis(), Keep.Purpose.AUTOMATIC);
+      grant.keep(keep, now);
     }
   }
 

@@ -43,6 +43,15 @@ class CountTest {
     assertThat(grant.remaining(world.now) / MILLISECOND).isBetween(millis - 30, millis);
   }
 
+  /** A late keep for less would undercut a caller that resumes the lock: SPEC.md 13.22. */
+  @Test
+  void renewalAsksForTheWholeLeaseAfterAGrantWithLessLeft() {
+    server.answer("A", "A door 7 80");
+    hold(true);
+    world.run(30_000);
+    assertThat(server.received("K")).containsExactly("K door 7 100");
+  }
+
   @Test
   void countIs99PercentOfTheLease() {
     Grant grant = hold(true);
