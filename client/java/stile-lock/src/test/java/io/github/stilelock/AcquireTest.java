@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.Test;
@@ -143,6 +144,7 @@ class AcquireTest extends WithServer {
     assertThatThrownBy(held::close).isInstanceOf(LeaseLostException.class);
     awaitFree("door");
     await().until(() -> clientThreads().isEmpty());
+    await().until(workersOf(locks)::isTerminated);
   }
 
   @Test
@@ -150,15 +152,11 @@ class AcquireTest extends WithServer {
     for (int i = 0; i < 200; i++) {
       locks.acquire("k" + i).onLost(() -> {});
     }
+    ThreadPoolExecutor workers = workersOf(locks);
     await()
         .untilAsserted(
-            () -> assertThat(clientThreads()).hasSizeBetween(1, 4).allMatch(Thread::isDaemon));
-  }
-
-  private List<Thread> clientThreads() {
-    return Thread.getAllStackTraces().keySet().stream()
-        .filter(thread -> thread.getName().startsWith("stile-"))
-        .filter(thread -> !threadsOfEarlierTests.contains(thread))
-        .toList();
+            () -> assertThat(clientThreads().size() + workers.getPoolSize()).isBetween(1, 4));
+    assertThat(clientThreads()).isNotEmpty().allMatch(Thread::isDaemon);
+    assertThat(workers.submit(Thread::currentThread).get().isDaemon()).isTrue();
   }
 }

@@ -235,8 +235,7 @@ class BlockedLogTest extends WithServer {
   }
 
   private List<String> queueThreads() {
-    return Thread.getAllStackTraces().keySet().stream()
-        .filter(thread -> !threadsOfEarlierTests.contains(thread))
+    return clientThreads().stream()
         .map(Thread::getName)
         .filter(name -> name.matches("stile-(log|events)"))
         .sorted()

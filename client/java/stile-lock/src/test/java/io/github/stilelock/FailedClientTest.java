@@ -57,27 +57,23 @@ class FailedClientTest extends WithServer {
 
   @Test
   void errorAtAnyPointReachesEveryHolderAndCall() throws Exception {
+    List<ThreadPoolExecutor> workers = new ArrayList<>(List.of(workersOf(locks)));
     try (StileLock busy = locks.acquire("busy", LONG)) {
       for (int seed = 0; seed < SEEDS; seed++) {
         try {
-          failOnce(seed, busy.key());
+          Stile failed = failOnce(seed, busy.key());
+          workers.add(workersOf(failed));
         } catch (Exception | AssertionError e) {
           throw new AssertionError("seed " + seed, e);
         }
       }
     }
     locks.close();
-    await().untilAsserted(() -> assertThat(threadsOfClients()).isEmpty());
+    await().untilAsserted(() -> assertThat(clientThreads()).isEmpty());
+    await().untilAsserted(() -> assertThat(workers).allMatch(ThreadPoolExecutor::isTerminated));
   }
 
-  private List<Thread> threadsOfClients() {
-    return Thread.getAllStackTraces().keySet().stream()
-        .filter(thread -> thread.getName().matches("stile-(io|log|events|worker)"))
-        .filter(thread -> !threadsOfEarlierTests.contains(thread))
-        .toList();
-  }
-
-  private void failOnce(int seed, String busy) throws Exception {
+  private Stile failOnce(int seed, String busy) throws Exception {
     String key = seed + "/";
     Throwable cause =
         seed % 2 == 0 ? new OutOfMemoryError("seeded") : new IllegalStateException("seeded");
@@ -115,6 +111,7 @@ class FailedClientTest extends WithServer {
       await()
           .pollDelay(Duration.ZERO)
           .until(() -> log.errors.contains(cause) && hasLoss(events, resumed, cause));
+      return client;
     }
   }
 
@@ -192,7 +189,7 @@ class FailedClientTest extends WithServer {
     var cause = new OutOfMemoryError("unable to create native thread");
     try (Stile client = builder().connect()) {
       client.acquire("busy", LONG).detach();
-      var workers = (ThreadPoolExecutor) Faults.driverOf(client).workers();
+      ThreadPoolExecutor workers = workersOf(client);
       ThreadFactory threads = workers.getThreadFactory();
       CompletableFuture<StileLock> waiting = client.acquireAsync("busy", LONG);
       var begun = new CountDownLatch(1);

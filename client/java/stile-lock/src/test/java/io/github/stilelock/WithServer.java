@@ -5,8 +5,10 @@ import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
+import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ThreadPoolExecutor;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeAll;
@@ -21,7 +23,7 @@ abstract class WithServer {
   static final Duration HOUR = Duration.ofHours(1);
 
   /** A closed client keeps a thread while one of its locks is outstanding. */
-  final Set<Thread> threadsOfEarlierTests = Thread.getAllStackTraces().keySet();
+  private final Set<Thread> threadsOfEarlierTests = Thread.getAllStackTraces().keySet();
 
   @AutoClose final TestServer node = new TestServer();
   @AutoClose final Stile locks = Stile.builder(node.addresses()).retryFor(HOUR).connect();
@@ -30,6 +32,22 @@ abstract class WithServer {
   static void bePatient() {
     Awaitility.setDefaultTimeout(Duration.ofSeconds(25));
     Awaitility.setDefaultPollInterval(Duration.ofMillis(10));
+  }
+
+  /**
+   * Returns the threads of this test's clients without their workers, because the client of an
+   * earlier test may start a worker at any time. {@link #workersOf} has those of one client.
+   */
+  List<Thread> clientThreads() {
+    return Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> thread.getName().startsWith("stile-"))
+        .filter(thread -> !thread.getName().equals("stile-worker"))
+        .filter(thread -> !threadsOfEarlierTests.contains(thread))
+        .toList();
+  }
+
+  static ThreadPoolExecutor workersOf(Stile client) throws ReflectiveOperationException {
+    return (ThreadPoolExecutor) Faults.driverOf(client).workers();
   }
 
   /** Takes a lock from its holder, and has the client notice. */
