@@ -39,12 +39,12 @@ func (c *campaignTimer) leaderFound() {
 // suspend stops the timer while the node could not win.
 func (c *campaignTimer) suspend() { c.at, c.backoff = 0, 0 }
 
-// resume returns the time of the next campaign. After suspend the node waits for its turn again.
+// resume returns the time of the next campaign. After suspend and after keepQuiet the node waits for its turn again.
 func (c *campaignTimer) resume(now, turn Time) Time {
 	if c.at == 0 {
 		c.at = now + turn
 	}
-	return max(c.at, c.quietUntil)
+	return max(c.at, c.quietUntil+turn)
 }
 
 // keepQuiet allows no campaign before that time.
