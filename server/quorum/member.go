@@ -300,12 +300,14 @@ func (m *Member) step() {
 		m.advanceHandoff()
 		m.propose()
 		if !m.engine.HasReady() {
+			m.write() // it may give the engine the votes that have waited for the last write
+		}
+		if !m.engine.HasReady() {
 			break
 		}
 		m.ready(m.engine.Ready())
 		m.write()
 	}
-	m.write()
 	m.trimTail()
 	m.read()
 	m.setMode()
