@@ -74,6 +74,7 @@ func (m *Member) applyVersion(e *pb.Entry) error {
 		return fmt.Errorf("the cluster version is %d, and this node speaks %d at most: upgrade it, or remove its --max-cluster-version", v, m.cfg.MaxVersion)
 	case v > m.version:
 		m.version = v
+		m.disk.flush() // at its next start, the node must know that it may admit guests
 		m.log(slog.LevelInfo, "cluster version raised", slog.Int("version", v))
 	}
 	return nil

@@ -98,6 +98,9 @@ const (
 	// It takes all rows of a grant for one row, or the rows of all waiters.
 	rowKindIgnored   mutant = "row-kind-ignored"
 	waitersAreOneRow mutant = "waiters-are-one-row"
+	// The commit of a new cluster version, or of new members, is stored only with the next entry.
+	versionNotSynced mutant = "version-not-synced"
+	membersNotSynced mutant = "members-not-synced"
 )
 
 // A patch plants a bug in the node.
@@ -134,6 +137,9 @@ var scriptedFor = map[mutant]string{
 	newRowsCountAsLong:  "TestShortRowsAfterLongOnes",
 	openRowsIgnored:     "TestSnapshotUnderWayShowsLongRows",
 	shortSuccessor:      "TestRoleStaysWhenAllVolumesAreShort",
+
+	versionNotSynced: "TestIdleNodeStoresTheClusterVersion",
+	membersNotSynced: "TestIdleNodeStoresTheMembers",
 
 	continuesLostRows:  "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:     "TestSnapshotWithRowsInLostFiles",
@@ -283,6 +289,16 @@ var patches = map[mutant]patch{
 		{"quorum/founding.go",
 			`if !m.live(p) || !p.said.Empty`,
 			`if mutated && !m.live(p) && m.now-m.startedAt >= m.cfg.StartupTimeout { continue }; if !m.live(p) || !p.said.Empty`},
+	}},
+	versionNotSynced: {"quorum", []edit{
+		{"quorum/version.go",
+			`m.disk.flush()`,
+			`if !mutated { m.disk.flush() }`},
+	}},
+	membersNotSynced: {"quorum", []edit{
+		{"quorum/membership.go",
+			`m.disk.flush()`,
+			`if !mutated { m.disk.flush() }`},
 	}},
 	continuesLostRows: {"quorum", []edit{
 		{"quorum/snapshot.go",

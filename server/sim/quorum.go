@@ -71,6 +71,7 @@ func (p *process) newVoter(cfg cluster.Config) contract.Member {
 }
 
 func (p *process) Write(index uint64, batch []byte) {
+	p.s.count("writes of the log")
 	losesVote := p.s.breaks(voteNotSynced) && index == 0
 	p.n.disk.files.Forget = p.s.breaks(nothingSynced) || losesVote
 	p.writeLog(0.0005, func() error { return p.wal.Append(index, batch) })

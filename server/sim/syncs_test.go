@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+func (w *world) powerOffAll() {
+	for _, n := range w.nodes {
+		n.powerOff()
+	}
+}
+
+// A commit takes so long here that the active node announces it without an entry.
+func TestOneSyncForEachEntry(t *testing.T) {
+	const grants = 20
+	w := startCluster(t, 1, 3, majority, func(p *plan) { p.snapshotAfter = 1 << 20 })
+	w.run(time.Second)
+	w.plan.slowLog = 6 * time.Millisecond
+	before := w.counts["writes of the log"]
+	for i := range grants {
+		w.try(fmt.Sprint(i))
+		w.run(moment)
+	}
+	if got, want := w.counts["writes of the log"]-before, grants*len(w.nodes); got != want {
+		t.Errorf("%d writes, want %d", got, want)
+	}
+}
+
+// No disk says that the last change is committed. Any majority has it all the same.
+func TestLastChangeOutlastsAPowerCut(t *testing.T) {
+	for lost := range 3 {
+		w := startCluster(t, 1, 3, majority)
+		w.run(time.Second)
+		token := w.try("released")
+		w.try("held")
+		w.nodes[0].release("released", token)
+		w.run(heartbeat) // all nodes learn of the commit
+		commit := w.nodes[0].engine().Commit
+		w.powerOffAll()
+		for _, n := range w.nodes {
+			if n.id == lost {
+				continue
+			}
+			n.start()
+			if n.engine().Commit >= commit {
+				t.Fatalf("node %d has stored the commit, so this shows nothing", n.id)
+			}
+		}
+		if w.try("held") != 0 || w.try("released") <= token {
+			t.Errorf("without node %d, a grant or a release is lost", lost)
+		}
+	}
+}
+
+// With the oldest version, a node would refuse an active node that it no longer lists.
+func TestIdleNodeStoresTheClusterVersion(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	w.run(time.Second)
+	w.powerOffAll()
+	for _, n := range w.nodes {
+		n.start()
+		if got := n.proc.member.Version(); got != versions.Newest {
+			t.Errorf("node %d starts with the cluster version %d, want %d", n.id, got, versions.Newest)
+		}
+	}
+}
+
+// With the earlier members, a node could wait for the vote of one that is gone.
+func TestIdleNodeStoresTheMembers(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	w.run(time.Second)
+	w.replaceDisk(2)
+	w.calm()
+	w.run(time.Second)
+	want := w.nodes[0].engine()
+	w.powerOffAll()
+	for _, n := range w.nodes {
+		n.start()
+		n.proc.member.Tick(n.proc.clock())
+		if got := n.engine(); got.Applied != want.Applied || !slices.Equal(got.Voters, want.Voters) {
+			t.Errorf("node %d starts with %+v, want the entries and members of %+v", n.id, got, want)
+		}
+		n.kill()
+	}
+}
