@@ -116,7 +116,9 @@ func TestSnapshotWithRowsInLostFiles(t *testing.T) {
 				t.Fatal("the snapshot has ended before the crash")
 			}
 			await(w)
-			successor := w.nodes[1]
+			// The third node wins if it has got more entries than the second one.
+			w.until("a node is elected", func() bool { return w.elected() != nil })
+			successor := w.elected()
 			successor.disk.damaged = true
 			successor.loseFiles()
 			w.until("the log is written again", func() bool { return !successor.proc.filesLost })

@@ -192,6 +192,16 @@ func (w *world) serving() *node {
 	return nil
 }
 
+// elected is the first node that takes itself for the Raft leader, nil if there is none. It may not serve yet.
+func (w *world) elected() *node {
+	for _, n := range w.alive() {
+		if e := n.engine(); e.Leader == e.ID {
+			return n
+		}
+	}
+	return nil
+}
+
 func (n *node) status() contract.Status { return n.proc.member.Status() }
 func (n *node) engine() contract.Engine { return n.proc.quorum.Engine() }
 
