@@ -274,6 +274,8 @@ func (r *longRun) limitOf(what string) int {
 	switch {
 	case what == "admit.exits.latest":
 		return 1024
+	case what == "replication.block.data" && r.plan.quorum:
+		return 2 * replication.MaxFrame // a second block comes whenever the first one fills up before it is proposed
 	case strings.HasPrefix(what, "locktable.finishedIDs.") && r.keepsForAbsentNode():
 		return 2 * r.plan.keepFinished // the length of a ring is a power of two
 	}
