@@ -285,6 +285,7 @@ func (m *Member) step() {
 	m.foundIfNew()
 	m.reconfigure()
 	m.recordClock()
+	m.storeLastCommit()
 	m.agreeOnVersion()
 	if m.epochs.failed && m.table.serves() {
 		m.takeEpoch() // WantEpoch comes again only after many more grants

@@ -98,7 +98,7 @@ const (
 	// It takes all rows of a grant for one row, or the rows of all waiters.
 	rowKindIgnored   mutant = "row-kind-ignored"
 	waitersAreOneRow mutant = "waiters-are-one-row"
-	// The commit of a new cluster version, or of new members, is stored only with the next entry.
+	// The commit of a new cluster version, or of new members, is stored as late as any other.
 	versionNotSynced mutant = "version-not-synced"
 	membersNotSynced mutant = "members-not-synced"
 )
@@ -138,8 +138,8 @@ var scriptedFor = map[mutant]string{
 	openRowsIgnored:     "TestSnapshotUnderWayShowsLongRows",
 	shortSuccessor:      "TestRoleStaysWhenAllVolumesAreShort",
 
-	versionNotSynced: "TestIdleNodeStoresTheClusterVersion",
-	membersNotSynced: "TestIdleNodeStoresTheMembers",
+	versionNotSynced: "TestClusterVersionIsStoredAtOnce",
+	membersNotSynced: "TestMembersAreStoredAtOnce",
 
 	continuesLostRows:  "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:     "TestSnapshotWithRowsInLostFiles",

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,10 +58,34 @@ func TestLastChangeOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-// With the oldest version, a node would refuse an active node that it no longer lists.
-func TestIdleNodeStoresTheClusterVersion(t *testing.T) {
+// A node without a majority shows what its disk has as committed.
+func TestIdleClusterStoresItsLastCommit(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)
-	w.run(time.Second)
+	w.nodes[0].release("key", w.try("key"))
+	w.run(700 * time.Millisecond)
+	before := w.counts["writes of the log"]
+	w.run(time.Minute)
+	if more := w.counts["writes of the log"] - before; more != 0 {
+		t.Errorf("the idle cluster has written %d more times", more)
+	}
+	w.powerOffAll()
+	for _, n := range w.nodes {
+		n.start()
+		w.run(2 * failureTimeout)
+		if table := n.table(); strings.Contains(table, "key") {
+			t.Errorf("node %d shows a lock that was released:\n%s", n.id, table)
+		}
+		n.kill()
+	}
+}
+
+// With the oldest version, a node would refuse an active node that it no longer lists.
+func TestClusterVersionIsStoredAtOnce(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	for _, n := range w.nodes {
+		w.until("the version is raised", func() bool { return n.proc.member.Version() == versions.Newest })
+	}
+	w.run(moment)
 	w.powerOffAll()
 	for _, n := range w.nodes {
 		n.start()
@@ -71,12 +96,12 @@ func TestIdleNodeStoresTheClusterVersion(t *testing.T) {
 }
 
 // With the earlier members, a node could wait for the vote of one that is gone.
-func TestIdleNodeStoresTheMembers(t *testing.T) {
+func TestMembersAreStoredAtOnce(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)
 	w.run(time.Second)
 	w.replaceDisk(2)
 	w.calm()
-	w.run(time.Second)
+	w.run(heartbeat) // all nodes learn of the commit
 	want := w.nodes[0].engine()
 	w.powerOffAll()
 	for _, n := range w.nodes {
