@@ -240,6 +240,9 @@ func (n *node) lastFile() (name string, content []byte) {
 func (s *Sim) faultLostFiles() {
 	n := s.victim()
 	s.damage(n, func() {
+		// A cut that has just ended can still depose the active node. It would then need its files, and give up.
+		s.run(4 * failureTimeout) // more than the timeout of any node
+		s.await(settleLate, s.uncalm)
 		s.logf("the files of n%d are cleaned up", n.id)
 		n.loseFiles()
 	})
