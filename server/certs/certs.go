@@ -137,7 +137,7 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		}
 		l.expiries = addFirstExpiry(l.expiries, "--tls-ca", f.CA, all, now)
 	}
-	l.expiries = addChainExpiry(l.expiries, f.Cert, neededIssuers(&cert, ca, now))
+	l.expiries = addChainExpiry(l.expiries, f.Cert, cert.Leaf, neededIssuers(&cert, ca, now))
 	if f.Host != "" {
 		if err := f.checkPeers(&cert, clients, ca); err != nil {
 			return nil, err

@@ -20,6 +20,7 @@ const oneDay = 24 * time.Hour
 type chains struct {
 	t    *testing.T
 	keys map[string]ed25519.PrivateKey
+	now  time.Time
 }
 
 func (c chains) key(name string) ed25519.PrivateKey {
@@ -33,11 +34,19 @@ func (c chains) key(name string) ed25519.PrivateKey {
 
 // issue returns a certificate that has so many days left. That of "node" is 30 days old, and that of a CA 1,000.
 func (c chains) issue(name, issuer string, days time.Duration) *pem.Block {
-	cert := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(days * oneDay)}
 	if name == "node" {
-		cert.NotBefore, cert.DNSNames = time.Now().Add(-30*oneDay), []string{"n1"}
+		return c.issueFrom(name, issuer, -30, days)
+	}
+	return c.issueFrom(name, issuer, -1000, days)
+}
+
+// issueFrom returns a certificate that is valid between these days, which count from today.
+func (c chains) issueFrom(name, issuer string, first, last time.Duration) *pem.Block {
+	cert := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: c.now.Add(first * oneDay), NotAfter: c.now.Add(last * oneDay)}
+	if name == "node" {
+		cert.DNSNames = []string{"n1"}
 	} else {
-		cert.NotBefore, cert.IsCA, cert.BasicConstraintsValid = time.Now().Add(-1000*oneDay), true, true
+		cert.IsCA, cert.BasicConstraintsValid = true, true
 	}
 	parent := &x509.Certificate{Subject: pkix.Name{CommonName: issuer}}
 	der, err := x509.CreateCertificate(rand.Reader, cert, parent, c.key(name).Public(), c.key(issuer))
@@ -74,11 +83,13 @@ func (c chains) files(chain, trusted []*pem.Block) Files {
 
 func TestTheChainThatClientsNeedIsWatched(t *testing.T) {
 	type blocks = []*pem.Block
-	c := chains{t, map[string]ed25519.PrivateKey{}}
+	c := chains{t, map[string]ed25519.PrivateKey{}, time.Now()}
 	leaf, root := c.issue("node", "issuing", 3), c.issue("root", "root", 900)
 	issuing := func(days time.Duration) *pem.Block { return c.issue("issuing", "root", days) }
 	cross := func(days time.Duration) *pem.Block { return c.issue("root", "old", days) }
 	below, underRoot := c.issue("issuing", "policy", 400), c.issue("node", "root", 300)
+	policy, byNextRoot := c.issue("policy", "root", 10), c.issue("issuing", "next", 800)
+	shortLived := func(days time.Duration) *pem.Block { return c.issueFrom("issuing", "root", -50, days) }
 	for _, tt := range []struct {
 		name           string
 		chain, trusted blocks
@@ -97,7 +108,17 @@ func TestTheChainThatClientsNeedIsWatched(t *testing.T) {
 		{"a cross-signed copy beside the root", blocks{leaf, issuing(400), cross(1), root}, nil, ""},
 		{"an expired copy of an unknown root", blocks{leaf, issuing(400), cross(-1)}, nil, ""},
 		{"an expired copy of a known issuer", blocks{underRoot, cross(-1)}, blocks{root}, ""},
-		{"a copy that ended before the leaf began", blocks{underRoot, cross(-40)}, nil, ""},
+		{"a copy of a known issuer that ended before the leaf began", blocks{underRoot, cross(-40)}, blocks{root}, ""},
+		{"an issuer that ended before the leaf began", blocks{leaf, issuing(-40)}, nil, `"CN=issuing" expired`},
+		{"short-lived, and after the leaf", blocks{leaf, shortLived(4)}, nil, ""},
+		{"short-lived, and with the leaf", blocks{leaf, shortLived(3)}, blocks{root}, ""},
+		{"short-lived, and before the leaf", blocks{leaf, shortLived(2)}, nil, `"CN=issuing" expires`},
+		{"above a short-lived one", blocks{leaf, c.issueFrom("issuing", "policy", -50, 4), policy}, nil, `"CN=policy" expires`},
+		{"renewed by an unknown root", blocks{leaf, byNextRoot, issuing(10)}, blocks{root}, `"CN=issuing" expires`},
+		{"renewed by an unknown root, and expired", blocks{leaf, byNextRoot, issuing(-1)}, blocks{root}, `"CN=issuing" expired`},
+		{"renewed by an unknown root, below another CA", blocks{leaf, byNextRoot, below, policy}, blocks{root}, `"CN=policy" expires`},
+		{"renewed by a known root", blocks{leaf, issuing(10), byNextRoot}, blocks{root, c.issue("next", "next", 900)}, ""},
+		{"renewed, but not valid yet", blocks{leaf, c.issueFrom("issuing", "root", 20, 400), issuing(10)}, nil, `"CN=issuing" expires`},
 	} {
 		files := c.files(tt.chain, tt.trusted)
 		expiries, got := open(t, files).Expiries(), ""
@@ -112,7 +133,7 @@ func TestTheChainThatClientsNeedIsWatched(t *testing.T) {
 }
 
 func TestAnExpiredCAIsNamed(t *testing.T) {
-	c := chains{t, map[string]ed25519.PrivateKey{}}
+	c := chains{t, map[string]ed25519.PrivateKey{}, time.Now()}
 	leaf, root := c.issue("node", "issuing", 300), c.issue("root", "root", 5)
 	files := c.files([]*pem.Block{leaf, c.issue("issuing", "root", -1)}, []*pem.Block{root})
 	problem := open(t, files).Expiries()[1].Problem(time.Now())

@@ -102,7 +102,14 @@ func (e Expiry) NoClients(now time.Time) bool {
 func (c *Certs) Expiries() []Expiry { return c.now.Load().expiries }
 
 // addChainExpiry adds the expiry of the issuer that expires first, if there is an issuer.
-func addChainExpiry(expiries []Expiry, file string, issuers []*x509.Certificate) []Expiry {
+//
+// A short-lived issuer is rotated by a program, which may go on signing with it in its warning period. If such an
+// issuer outlasts the leaf, then the leaf's renewal brings its successor, or the leaf's own warning comes in time.
+func addChainExpiry(expiries []Expiry, file string, leaf *x509.Certificate, issuers []*x509.Certificate) []Expiry {
+	issuers = slices.DeleteFunc(issuers, func(c *x509.Certificate) bool {
+		isShortLived := lifetimeOf(c) < lastPart*expiresSoon
+		return isShortLived && !c.NotAfter.Before(leaf.NotAfter)
+	})
 	if len(issuers) == 0 {
 		return expiries
 	}
