@@ -285,6 +285,7 @@ func TestFileThatIsWrong(t *testing.T) {
 		{"failback-delay: [auto]\n", `line 1: "failback-delay" takes a single value`},
 		{"secret: hunter2\n", `line 1: there is no setting "secret"`},
 		{"listen: 127.0.0.1:0\nlisten: 127.0.0.1:1\n", `"listen" already defined at line 1`},
+		{"<<: {listen: a, listen: b}\n", `"listen" already defined at line 1`},
 		{"listen: [127.0.0.1:0, 127.0.0.1:1]\n", `line 1: "listen" takes a single value`},
 		{"listen:\n  host: a\n", `"listen" takes a single value`},
 		{"listen 127.0.0.1:0\n", "not a YAML file"},
@@ -766,4 +767,23 @@ func TestTemporary(t *testing.T) {
 			t.Errorf("%q: %v: want an error that is temporary: %t", tt.args, err, tt.temporary)
 		}
 	}
+}
+
+// The decoder compares each pair of names, and has a line of error for each pair that is equal.
+func TestOnlyTheFirstRepeatIsReported(t *testing.T) {
+	clean(t)
+	repeats := strings.Repeat("  max-lease: 1h\n", 900)
+	for _, before := range []string{"# settings\n", "<<:\n", "<<:\n-\n", "?\n"} {
+		_, err := Parse([]string{"--config", file(t, before+repeats)}, new(bytes.Buffer))
+		first := strings.Count(before, "\n") + 1
+		want := fmt.Sprintf(`line %d: setting "max-lease" already defined at line %d: remove one of them`, first+1, first)
+		if err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("after %q, the error is %.200q, want %q", before, err, want)
+		}
+	}
+	var names strings.Builder
+	for i := range maxSettings + 1 {
+		fmt.Fprintf(&names, "name%d: 1\n", i)
+	}
+	refused(t, []string{"--config", file(t, names.String())}, "line 1001: there are more than 1000 settings")
 }

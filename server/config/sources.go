@@ -48,6 +48,10 @@ func readYAML(r io.Reader) (yamlFile, error) {
 		return f, nil // nothing but comments
 	}
 	if err == nil {
+		err = checkNames(&doc)
+		if err != nil {
+			return f, fmt.Errorf("%s, %w", f.name, err)
+		}
 		err = doc.Decode(&f.settings)
 	}
 	if err != nil {
@@ -71,6 +75,33 @@ func readYAML(r io.Reader) (yamlFile, error) {
 		}
 	}
 	return f, nil
+}
+
+// maxSettings is far more than a node has.
+const maxSettings = 1000
+
+// checkNames refuses the first name that a mapping repeats, and a huge mapping. The decoder would compare all pairs
+// of names, and report each pair that is equal.
+func checkNames(n *yaml.Node) error {
+	lines := map[string]int{}
+	for i, child := range n.Content {
+		isName := n.Kind == yaml.MappingNode && i%2 == 0
+		if isName {
+			first, isRepeated := lines[child.Value]
+			if isRepeated {
+				return fmt.Errorf("line %d: setting %.80q already defined at line %d: remove one of them", child.Line, child.Value, first)
+			}
+			lines[child.Value] = child.Line
+		}
+		if len(lines) > maxSettings {
+			return fmt.Errorf("line %d: there are more than %d settings: give the right file", child.Line, maxSettings)
+		}
+		err := checkNames(child)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // notInFile are flags that are commands, not settings.
