@@ -488,6 +488,14 @@ func controlCRows() map[string]row {
 		"Ctrl+C/not-by-timeout": {
 			command: "timeout -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn, gone: "worker", last: steps{has("went-on", "124")},
 		},
+		"Ctrl+C/not-by-the-timeout-of-uutils": {
+			command: "sh gtimeout 3 sh work worker", where: []place{terminal, redirected}, caller: goesOn,
+			gone: "worker", last: steps{has("went-on", "124")},
+		},
+		"Ctrl+C/after-a-step-under-timeout": {
+			command: "sh -c 'timeout 0.1 true; trap : INT; sh work worker; exit 1'", where: []place{terminal, redirected}, caller: goesOn,
+			how: steps{running("worker"), pause(2500 * time.Millisecond), controlC}, gone: "worker", status: 130, last: steps{callerStops},
+		},
 		"Ctrl+C/not-by-timeout-with-another-status": {
 			command: "timeout --preserve-status -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn,
 			gone: "worker", last: steps{has("went-on", "130")},

@@ -81,6 +81,8 @@ var sceneFiles = map[string]string{
 	"await":  `until [ -s $1.pid ]; do sleep 0.01; done`,        // sh await NAME
 	"asks":   `echo $$ >asks.pid; read -r answer </dev/tty; echo "got $answer" >/dev/tty`,
 	"noting": notingJob,
+	// gtimeout sends SIGINT to its group as the timeout of uutils does, which doesn't ignore SIGTTOU: sh gtimeout SECONDS COMMAND…
+	"gtimeout": `trap : INT; (sleep $1; kill -INT 0) & shift; "$@"; exit 124`,
 	// stubborn notes each SIGTERM, and ends only by SIGKILL or when the file stubborn.end appears.
 	"stubborn": `trap 'echo TERM >>$0.signals' TERM; trap '' HUP INT
 		echo $$ >$0.pid

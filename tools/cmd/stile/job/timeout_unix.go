@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// timeoutSignalsWithin is how late the signal of timeout(1) may be. Later signals are keys again, because
+// timeout may have been only the first step of the job.
+const timeoutSignalsWithin = 2 * time.Second
+
 // timeoutCall matches timeout(1), its options, and the number and the unit of its duration.
 var timeoutCall = regexp.MustCompile(`(?:^|[\s/])g?timeout(?: (?:-[fpv]*[ks]|--[ks][a-z-]*) \S+| -\S+)* (?:(\d{1,9}(?:\.\d+)?)([smhd]?) )?`)
 
