@@ -52,6 +52,8 @@ func (m *Member) checkLeadership() {
 	}
 	answers := func(p *peer) bool { return !p.gone && m.now-p.acked <= m.cfg.FailureTimeout+stepDownSlack }
 	switch {
+	case m.stop.endedAlone():
+		// No client waits any more. And a step-down could empty the table while the audit log lists its locks.
 	case !m.majority(answers):
 		m.resign("it reaches no majority")
 	case m.cannotLead() && len(m.members.conf.GetVoters()) > 1:

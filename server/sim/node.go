@@ -424,7 +424,11 @@ func (p *process) Done() {
 	p.done = true
 	p.s.logf("n%d: done", p.n.id)
 	p.s.count("graceful ends")
-	p.s.after(p.s.between(0, 20*time.Millisecond), func() {
+	endsWithin := 20 * time.Millisecond
+	if p.quorum != nil && p.mode == contract.Ending {
+		endsWithin = time.Second // it waits for its last commit
+	}
+	p.s.after(p.s.between(0, endsWithin), func() {
 		p.deliver(func() { p.end("it has handed over", func() bool { return false }) })
 	})
 }

@@ -155,6 +155,26 @@ func TestStopWaitsForTheTable(t *testing.T) {
 	}
 }
 
+// The process waits for its last commit before it lists the held locks, and a step-down would empty the table.
+func TestStoppedNodeKeepsItsTable(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	w.fill(100)
+	n := w.nodes[0]
+	p := n.proc
+	p.done = true // so that the process stays
+	w.nodes[1].proc.pause(time.Minute)
+	w.nodes[2].proc.pause(time.Minute)
+	n.acquire("uncommitted", "")
+	p.stop()
+	w.until("the node tells its clients that it stops", func() bool { return p.mode == contract.Ending })
+	for end := w.now + 2*failureTimeout; w.now < end; w.run(time.Millisecond) {
+		held := strings.Count(string(p.digest()), "\n")
+		if held < 100 {
+			t.Fatalf("its table has %d lines", held)
+		}
+	}
+}
+
 // A standby needs a snapshot of the active node for its repair. If it has to stop without that, it says so.
 func TestStopBeforeTheRepairIsLogged(t *testing.T) {
 	w := startCluster(t, 1, 3, majority, longLog)
