@@ -108,6 +108,22 @@ def test_a_try_behind_an_undelivered_release_is_unserved(after: float) -> None:
     assert "own release" in str(call.error)
 
 
+@pytest.mark.parametrize(("fast", "after"), [(False, 1), (False, 6), (True, 6)])
+def test_a_release_that_a_silent_server_holds_up_delays_no_try(fast: bool, after: float) -> None:
+    world, _ = served("s1:1")
+    grant = world.hold(lease=600)
+    world.servers["s1:1"].on.update(dict.fromkeys("ACPR"))
+    attempt = Releasing([grant], fast)
+    attempt.join(world.machine, lambda: None, world.now)
+    attempt.go_on(world.machine, world.now)
+    world.run(after)
+    assert b"door" in world.machine.hurried
+    call = world.acquire(wait=0)
+    world.ends(call, 0.25)
+    assert isinstance(call.error, stile.NotGranted)
+    assert call.error.unserved
+
+
 def release_unawaited(world: World, how: str, lease: float) -> None:
     """Gets the key, and releases it while the server goes down."""
     acquire = all_of(world, "door gate", 0) if how == "several" else world.acquire(lease=lease)

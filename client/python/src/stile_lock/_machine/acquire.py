@@ -603,7 +603,9 @@ class Acquire(Routed):
         error = NotGranted(text, may_have_happened=may_have_happened, unserved=unserved)
         if holding:
             error.by, error.held_for, error.waiting = holding.facts()
-        if not self._releases:
+        # An unserved call takes no key for busy, so it waits only in place of a block that did not wait.
+        awaits_release = any(release.fast or not unserved for release in self._releases)
+        if not awaits_release:
             self._fail(error, now)
             return
         cancel = self._undo(now)
