@@ -268,6 +268,24 @@ func TestResumeDetachesTheClientsOwnLock(t *testing.T) {
 	})
 }
 
+func TestReleaseOfALostLockSparesTheResumedOne(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.nodeServer("n0:5625", newNode())
+		c := w.client("n0:5625", Logger(slog.New(slog.DiscardHandler)))
+		lost := w.must(c, "k", Lease(time.Hour), MaxHold(time.Second))
+		<-lost.Context().Done()
+		resumed, err := c.Resume(bg, "k", lost.Token())
+		check(t, err)
+		err = lost.Release(bg)
+		if !errors.Is(err, ErrLeaseLost) {
+			t.Errorf("the release of the lost lock returned %v", err)
+		}
+		time.Sleep(time.Minute)
+		check(t, context.Cause(resumed.Context()))
+		check(t, resumed.Release(bg))
+	})
+}
+
 // Workers pass one lock on and on while connections are cut. Never do two of them have it.
 func TestResumeUnderFaults(t *testing.T) {
 	virtual(t, func(w *world) {

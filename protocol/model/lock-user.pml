@@ -94,6 +94,9 @@ active [3] proctype User() {
   :: d_step { ME.state == Held && !STRAY.op && !RULE(R_resume_own);
        printf("client %d begins to resume its own lock, and then refuses that call\n", c);
        send(STRAY, K, 0, ME.token, SHORT) }
+  :: d_step { ME.state == Held && ME.resumed && !STRAY.op && !RULE(R_old_handle);
+       printf("client %d releases a lost handle of the lock that it has resumed\n", c);
+       send(STRAY, R, 0, ME.token, 0) }
   :: d_step { WANTS_LOCK && HAS_CLAIM && claimLeft < lease && !down;
        claimLeft = lease;
        printf("client %d renews its claim\n", c) }

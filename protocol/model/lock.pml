@@ -72,6 +72,7 @@
 #define R_tell_the_work   43 /* 13.32 the work is told when the count ends */
 #define R_resume_own      44 /* 13.15 a resume sends no keep for a lock that the client still counts on */
 #define R_tell_first      45 /* 13.12 a release by key and token tells the client's own holder first */
+#define R_old_handle      46 /* 13.22 nothing is sent for a lost lock that the client has resumed since */
 
 mtype = {
   A, K, R, C, F,

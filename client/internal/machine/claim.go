@@ -34,7 +34,8 @@ func (g *Grant) stands() bool {
 
 // mayBeAnothers reports whether another caller may have resumed the lock by now. Then nothing may be sent for it.
 func (g *Grant) mayBeAnothers() bool {
-	return g.isPassedOn || (g.isResumed() && !g.claim.stands())
+	isResumedHere := g.state == grantLost && g.m.keys.of[g.key].find(g.token) != nil
+	return g.isPassedOn || isResumedHere || (g.isResumed() && !g.claim.stands())
 }
 
 // endClaimPair is called when a grant has ended. The claim of a lock then lasts until its release or the end of its

@@ -120,6 +120,21 @@ def test_a_lost_first_keep_caps_the_counts_of_the_resumed_lock(lease_ms: int) ->
     assert call.grant.expires == sent + 0.99 * 30
 
 
+def test_the_release_of_a_lost_lock_spares_the_resumed_one() -> None:
+    world, table = served("s1:1")
+    lost = world.hold(lease=600)
+    lost.end("it was held for longer than its max_hold")
+    call = resume(world)
+    world.ends(call, 1)
+    release = world.release(lost)
+    world.run(1)
+    assert isinstance(release.error, stile.LeaseLost)
+    assert call.grant
+    assert call.grant.held
+    assert table.holders["door"].token == 101
+    assert not world.machine.lost
+
+
 def test_the_resume_of_a_lock_that_the_client_holds_sends_nothing() -> None:
     world, _ = served("s1:1")
     grant = world.hold(lease=600)

@@ -331,3 +331,16 @@ test("a refused resume leaves the lease as it is, and a detached lock can be res
 	lock.detach();
 	assert.ok((await locks.resume("door", lock.token)).held);
 });
+
+test("the release of a lost lock spares the lock that its client has resumed", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const lost = await locks.acquire("door", { leaseMs: 600_000, maxHoldMs: 1 });
+	while (!lost.signal.aborted) {
+		await locks.holder("door");
+	}
+	const resumed = await locks.resume("door", lost.token);
+	await assert.rejects(lost.release(), LeaseLostError);
+	assert.equal(await locks.tryAcquire("door"), null);
+	await resumed.release();
+});

@@ -264,6 +264,17 @@ async fn lock_that_the_client_has_lost_can_be_resumed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn release_of_a_lost_lock_spares_the_resumed_one() {
+    let (cluster, client) = Cluster::start().await;
+    let lost = client.acquire("door").max_hold(ms(100)).await.unwrap();
+    lost.lost().await;
+    let resumed = client.acquire("door").resume(1).await.unwrap();
+    assert_eq!(kind(lost.release().await), ErrorKind::LeaseLost);
+    sleep(ms(1000)).await;
+    assert_eq!((resumed.is_held(), cluster.holder("door")), (true, Some(1)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn resumed_lock_is_known_after_its_first_grant_is_forgotten() {
     let (cluster, first, _) = start().await;
     let _lock = first.acquire("door").lease(HOUR).resume(1).await.unwrap();

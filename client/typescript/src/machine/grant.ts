@@ -345,6 +345,10 @@ export class Grant implements RenewedGrant {
 			delivery.end(); // the lease is over, and the connections may be gone
 			return;
 		}
+		if (this.machine.grants.has(this.token)) {
+			delivery.end(); // this client has resumed the lock since its loss (SPEC.md 13.22)
+			return;
+		}
 		delivery.start(now, this.expires);
 	}
 }

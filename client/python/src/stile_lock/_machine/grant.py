@@ -200,7 +200,7 @@ class Grant(Renewed):
         self._expect_no_release()
         if self.check(now):
             self._over("it was released")
-        elif self.revoked:
+        elif self.revoked or self.token in self.machine.grants:  # or this client has resumed it (SPEC.md 13.22)
             delivery.end(LeaseLost(f"release {wire.show(self.key)}: {self.why}"))
             return
         delivery.grant, delivery.expires = self, self.expires

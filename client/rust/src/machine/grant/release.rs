@@ -80,7 +80,10 @@ impl Grant {
         let was_observed = self.ticket.notes().heard != Heard::Nothing;
         self.report_end(m);
         self.end(m);
-        if self.is_left {
+        // The release of a lost guard would end the resumed lock (SPEC.md 13.22).
+        let is_resumed_here =
+            held.is_err() && m.tokens.get(&self.lease.token).is_some_and(|id| *id != self.id);
+        if self.is_left || is_resumed_here {
             let result = closed.map_or(held, Err);
             call.into_iter().for_each(|call| m.finish(call, result.clone()));
             // The last keep goes on without the guard.

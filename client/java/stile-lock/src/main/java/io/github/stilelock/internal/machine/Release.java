@@ -96,7 +96,8 @@ public final class Release {
       return byToken;
     }
     boolean mayBeResumedElsewhere = grant.claim != null && grant.claim.remaining(now) == 0;
-    boolean sends = !grant.released && !mayBeResumedElsewhere;
+    boolean isResumedHere = grant.machine.grants.getOrDefault(grant.token, grant) != grant;
+    boolean sends = !grant.released && !mayBeResumedElsewhere && !isResumedHere;
     grant.forget();
     if (!sends) {
       return null;

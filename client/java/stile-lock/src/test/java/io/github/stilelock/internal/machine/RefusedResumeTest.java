@@ -3,6 +3,7 @@ package io.github.stilelock.internal.machine;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.AlreadyResumedException;
+import io.github.stilelock.LeaseLostException;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -91,5 +92,18 @@ class RefusedResumeTest {
     }
     assertThat(resume(101, claim("door", 101)).result).isCompleted();
     assertThat(server.received("K")).containsExactly("K door 101 5");
+  }
+
+  @Test
+  void releaseOfALostLockSparesTheResumedOne() {
+    Grant lost = hold();
+    lost.lose("it was held for its maxHold");
+    Grant resumed = resume(101, claim("door", 101)).result.join();
+    Delivery release = lost.newRelease();
+    Release.start(lost, release, world.now);
+    world.run(10);
+    assertThat(World.failure(release.result)).isInstanceOf(LeaseLostException.class);
+    assertThat(server.received("R")).isEmpty();
+    assertThat(resumed.isHeld(world.now)).isTrue();
   }
 }
