@@ -274,6 +274,26 @@ async fn release_of_a_lost_lock_spares_the_resumed_one() {
     assert_eq!((resumed.is_held(), cluster.holder("door")), (true, Some(1)));
 }
 
+/// The producer detaches while the worker's keep is on its way, or after its answer.
+#[tokio::test(start_paused = true)]
+async fn own_lock_can_be_detached_after_its_resume() {
+    for delay in [0, 1000] {
+        let (cluster, client) = Cluster::start().await;
+        let lock = client.acquire("door").lease(HOUR).await.unwrap();
+        cluster.state().latency = ms(100);
+        let producer = async {
+            lock.lost().await;
+            sleep(ms(delay)).await;
+            lock.detach()
+        };
+        let (detached, resumed) = tokio::join!(producer, client.acquire("door").resume(1));
+        assert_eq!(detached.unwrap(), ("door".into(), 1));
+        lock.release().await.unwrap();
+        sleep(ms(1000)).await;
+        assert_eq!((resumed.unwrap().is_held(), &*ops_of(&cluster, "door")), (true, "AK"));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn resumed_lock_is_known_after_its_first_grant_is_forgotten() {
     let (cluster, first, _) = start().await;

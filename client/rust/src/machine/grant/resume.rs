@@ -9,7 +9,10 @@ use crate::machine::{Id, Machine, Options, Purpose};
 impl Machine {
     /// Sends nothing for the lock from now on (SPEC.md 13.22).
     pub fn detach(&mut self, grant: Id) -> Result<()> {
-        self.check(grant)?;
+        // A worker of this client may have been faster, and then the lock is passed on as intended.
+        if !self.grants.get(&grant).is_some_and(|grant| grant.is_superseded) {
+            self.check(grant)?;
+        }
         self.update(grant, Grant::detach);
         Ok(())
     }
@@ -28,6 +31,7 @@ impl Machine {
             grant.lose(reason, machine);
             // Its release would end the resumed lock.
             grant.is_left = true;
+            grant.is_superseded = true;
         });
     }
 
@@ -57,6 +61,7 @@ impl Grant {
             m.release_claim(claim);
         }
         (self.is_left, self.is_detached) = (true, true);
+        self.lost = None;
         self.report_end(m);
         self.fail_keeps(detached, m);
     }
