@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
+import io.github.stilelock.internal.driver.Stack;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
@@ -99,6 +100,7 @@ public final class LockGroup implements AutoCloseable {
   }
 
   private CompletableFuture<@Nullable Void> startRelease(boolean endOfBlock) {
+    Stack.checkForRelease();
     var commands = new ArrayList<LongConsumer>(); // One step makes one write.
     CompletableFuture<@Nullable Throwable> error = CompletableFuture.completedFuture(null);
     for (StileLock lock : locks.values()) {

@@ -95,8 +95,9 @@ public final class LockView implements Lock {
     if (hold.count() > 1) {
       holds.get().put(key, hold.plus(-1));
     } else {
+      var confirmation = hold.lock().startRelease(); // If the stack overflows, the hold stays.
       holds.get().remove(key);
-      hold.lock().awaitClose(hold.lock().startRelease());
+      hold.lock().awaitClose(confirmation);
     }
   }
 

@@ -6,6 +6,7 @@ import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Handle;
 import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.driver.Stack;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Once;
 import io.github.stilelock.internal.machine.Wire;
@@ -224,6 +225,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   private void end(Supplier<CompletableFuture<@Nullable Void>> call) {
+    Stack.checkForRelease();
     if (released.getAndSet(true)) {
       return;
     }
@@ -247,6 +249,7 @@ public final class StileLock implements AutoCloseable {
    */
   @Override
   public void close() {
+    Stack.checkForRelease();
     awaitClose(startRelease(true, driver::execute));
   }
 
@@ -314,6 +317,7 @@ public final class StileLock implements AutoCloseable {
    * @throws IllegalStateException if it was released or detached before
    */
   public long detach() {
+    Stack.checkForRelease();
     if (released.get()) {
       throw new IllegalStateException(grant + " was released or detached before");
     }
@@ -323,6 +327,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   CompletableFuture<@Nullable Void> startRelease() {
+    Stack.checkForRelease();
     return startRelease(false, driver::execute);
   }
 

@@ -201,12 +201,14 @@ public final class Driver {
   }
 
   public Acquire acquire(Terms terms) {
+    Stack.checkForAcquire();
     var acquire = new Acquire(machine, terms);
     execute(acquire::start);
     return acquire;
   }
 
   public Acquire acquireClaim(Terms lock, long token) {
+    Stack.checkForAcquire();
     var acquire = new Acquire(machine, Claim.terms(lock, token));
     acquire.isInternal = true;
     execute(now -> Resume.startClaim(acquire, lock.key(), Long.toUnsignedString(token), now));
@@ -214,6 +216,7 @@ public final class Driver {
   }
 
   public Several tryAll(List<Terms> terms) {
+    Stack.checkForAcquire();
     var batch = new Several(machine, terms);
     execute(batch::start);
     return batch;
@@ -231,6 +234,7 @@ public final class Driver {
   }
 
   public Once once(Terms terms, Period period, Once.Host host) {
+    Stack.checkForAcquire();
     return new Once(machine, this::execute, host, terms, period);
   }
 
@@ -301,6 +305,7 @@ public final class Driver {
 
   /** Returns when a holder in this client has been told, and the release may go out. */
   public CompletableFuture<@Nullable Void> releaseByToken(String key, long token) {
+    Stack.checkForRelease();
     Delivery release = Delivery.ofToken(machine, key, Long.toUnsignedString(token));
     var own = new CompletableFuture<@Nullable Grant>();
     execute(now -> Release.byToken(release, own, now));
@@ -347,17 +352,23 @@ public final class Driver {
   }
 
   /**
-   * Runs a command on the machine. A lone caller does that itself, which saves a thread switch.
-   * Otherwise the I/O thread does, and sends the requests of many callers in one write.
+   * Runs a command on the machine. A lone caller does that itself, which saves a thread switch,
+   * unless its stack is nearly full. Otherwise the I/O thread does, and sends the requests of many
+   * callers in one write.
    */
   public void execute(LongConsumer command) {
     commands.add(command);
     boolean wasStopped = stopped;
+    boolean mayRunHere = wasStopped || (idle && Stack.hasSpaceForStep());
+    if (!mayRunHere) {
+      selector.wakeup();
+      return;
+    }
     try {
       // A StackOverflowError can come with the lock taken, so the lock is taken inside the try.
       if (wasStopped) {
         lock.lock();
-      } else if (!idle || !lock.tryLock()) {
+      } else if (!lock.tryLock()) {
         selector.wakeup();
         return;
       }
