@@ -6,6 +6,7 @@ import { guarded } from "./driver/hook.js";
 import { whyNoLifelines } from "./driver/lifeline.js";
 import { defaultLog, logSafely } from "./driver/log.js";
 import { checkSecret, isFileUrl } from "./driver/secret.js";
+import { checkStack, emptyStack } from "./driver/stack.js";
 import { type Environment, misspeltWarnings, readEnvironment } from "./environment.js";
 import {
 	ClosedError,
@@ -144,6 +145,8 @@ interface Purpose {
 	partOf?: Wait;
 	/** The call's place among the calls for the key, if it has one already. */
 	number?: number | undefined;
+	/** Whether the call has waited for an empty stack already. After a second wait, later calls would pass it. */
+	beginsNow?: boolean;
 }
 
 async function unlessBusy(acquiring: Promise<Lock>): Promise<Lock | null> {
@@ -268,7 +271,7 @@ export class Client implements AsyncDisposable {
 		wait: number,
 		{ leaseMs, share, value, maxHoldMs }: Terms,
 		{ signal, renew = true }: AcquireOptions,
-		{ leads = false, awaitsNode = false, isInternal = false, isForBlock = false, partOf, number }: Purpose,
+		{ leads = false, awaitsNode = false, isInternal = false, isForBlock = false, partOf, number, beginsNow = false }: Purpose,
 	): Promise<Lock> {
 		const { machine } = this.#driver;
 		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
@@ -286,6 +289,7 @@ export class Client implements AsyncDisposable {
 				return call;
 			},
 			toLock,
+			beginsNow,
 		);
 		if (!releases) {
 			return taking;
@@ -307,21 +311,30 @@ export class Client implements AsyncDisposable {
 	}
 
 	/** Runs a call until it ends or the signal is aborted. `take` runs as soon as it has succeeded. */
-	#call<S extends Search, T>(signal: AbortSignal | undefined, make: (notify: Notify) => S, take: (call: S) => T): Promise<T> {
+	#call<S extends Search, T>(
+		signal: AbortSignal | undefined,
+		make: (notify: Notify) => S,
+		take: (call: S) => T,
+		beginsNow = false,
+	): Promise<T> {
 		signal?.throwIfAborted();
 		return ended(this.#driver, (resolve, reject) => {
-			const call = make((error) => {
+			let call: S | undefined; // it stays undefined if the stack overflows here
+			const notify: Notify = (error) => {
 				unlisten();
 				if (error) {
 					reject(signal?.aborted ? signal.reason : error);
 				} else {
-					resolve(take(call));
+					resolve(take(call as S));
 				}
-			});
+			};
 			const unlisten = onAbort(signal, () =>
-				this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
+				this.#driver.actSoon((_, now) => call?.giveUp(new ClosedError("the caller gave up"), now)),
 			);
-			this.#driver.act((machine, now) => machine.begin(call, now));
+			this.#driver[beginsNow ? "act" : "actSoon"]((machine, now) => {
+				call = make(notify);
+				machine.begin(call, now);
+			});
 		});
 	}
 
@@ -385,6 +398,7 @@ export class Client implements AsyncDisposable {
 		const began = monotonic();
 		const ends = began + toMs(waitMs ?? 0, "waitMs");
 		const terms = toTerms(options, this.#maxHoldMs);
+		await emptyStack;
 		const whole: Wait = { waitsSince: began, done: false };
 		const sorted = [...byBytes.keys()].sort();
 		const all = new LockSet();
@@ -393,7 +407,7 @@ export class Client implements AsyncDisposable {
 			onAbort(source, () => stop.abort(source?.reason)),
 		);
 		const tries = sorted.length > 1 ? new Tries(this.#driver.machine, sorted, terms) : undefined;
-		const yieldTurn = () => this.#driver.act((_, now) => tries?.yieldTurn(now));
+		const yieldTurn = () => this.#driver.actSoon((_, now) => tries?.yieldTurn(now));
 		let givenBack: Promise<void> | undefined;
 		try {
 			signal?.throwIfAborted();
@@ -434,7 +448,8 @@ export class Client implements AsyncDisposable {
 				if (waitMs && left === 0) {
 					throw new NotGrantedError(`acquire of "${key}": the wait had ended before its turn`, false, true);
 				}
-				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, { partOf: whole, number });
+				const purpose = { partOf: whole, number, beginsNow: true };
+				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, purpose);
 				refusal = number = undefined;
 				yieldTurn();
 				all.add(await taking);
@@ -505,9 +520,9 @@ export class Client implements AsyncDisposable {
 				}
 			});
 			const unlisten = onAbort(signal, () =>
-				this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
+				this.#driver.actSoon((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
 			);
-			this.#driver.act((_, now) => call.start(now));
+			this.#driver.actSoon((_, now) => call.start(now));
 		});
 		if (this.#emit) {
 			lock.observe(this.#emit);
@@ -526,6 +541,7 @@ export class Client implements AsyncDisposable {
 	 */
 	async release(key: string, token: bigint | string): Promise<void> {
 		const [bytes, digits] = [toKey(key), toToken(token)];
+		checkStack(); // the holder is told before this call returns
 		const isLate = this.#driver.machine.closed;
 		const driver = this.#driver.forRelease();
 		try {
@@ -780,6 +796,7 @@ export class Client implements AsyncDisposable {
 	 * In a leader's own work, don't await the call. It would wait the full 5 seconds for that work.
 	 */
 	async close(): Promise<void> {
+		await emptyStack;
 		this.#closing.abort(new ClosedError("the client was closed"));
 		if (this.#terms.size > 0) {
 			await within(RESIGN_WITHIN, Promise.allSettled(this.#terms));

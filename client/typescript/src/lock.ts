@@ -3,6 +3,7 @@
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
+import { checkStack, emptyStack } from "./driver/stack.js";
 import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { isError } from "./foreign.js";
@@ -124,6 +125,11 @@ export class Lock implements AsyncDisposable {
 
 	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
+		return this.#released ? 0 : this.#leftMs;
+	}
+
+	/** The machine's count, which goes on until a release has reached the machine. */
+	get #leftMs(): number {
 		return this.#grant.held ? Math.max(0, this.#grant.heldUntil - monotonic()) : 0;
 	}
 
@@ -148,7 +154,7 @@ export class Lock implements AsyncDisposable {
 	#keep(grant: Grant, leaseMs: number): Promise<void> {
 		return ended<void>(this.#driver, (resolve, reject) => {
 			const keep = new Keep(grant, leaseMs, (error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => grant.keep(keep, now));
+			this.#driver.actSoon((_, now) => grant.keep(keep, now));
 		});
 	}
 
@@ -205,6 +211,7 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock is not held
 	 */
 	detach(): { key: string; token: string } {
+		checkStack();
 		if (this.#released || !this.#driver.act((_, now) => this.#grant.detach(now))) {
 			throw new LeaseLostError(`${this.#grant.name} is not held: ${this.#grant.why || "it was given up"}`);
 		}
@@ -224,6 +231,11 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
 	 */
 	release(): Promise<void> {
+		if (this.held && !(this.#grant instanceof ResumedGrant)) {
+			return this.#remember(emptyStack.then(() => this.#release(false)));
+		}
+		// The process may end after a loss, and the next acquire must know of a release that it can't follow (SPEC.md 13.24).
+		checkStack();
 		return this.#releaseOnce(false);
 	}
 
@@ -232,11 +244,13 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#releaseOnce(isFast: boolean): Promise<void> {
-		if (!this.#released) {
-			this.#released = this.#release(isFast);
-			this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
-		}
-		return this.#released;
+		return this.#released ?? this.#remember(this.#release(isFast));
+	}
+
+	#remember(released: Promise<void>): Promise<void> {
+		this.#released = released;
+		released.catch(() => {}); // no unhandled rejection if the caller does not wait
+		return released;
 	}
 
 	/**
@@ -289,7 +303,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#release(isFast: boolean): Promise<void> {
-		const { held } = this;
+		const held = this.#leftMs > 0;
 		if (this.#grant.isReleasedByToken) {
 			this.#wasLostAtRelease = true;
 			// The loss is told when this input ends, and the error may end the process.
@@ -334,6 +348,7 @@ export class Lock implements AsyncDisposable {
 	 * error. To detect a lost lock, check `signal` or call `release`.
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
+		await emptyStack;
 		await this.#driver.within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
 			this.#driver.releaseFailed(error);
 		});

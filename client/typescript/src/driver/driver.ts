@@ -3,6 +3,7 @@
  *
  * - driver.ts: feeds the machine and applies its effects, with the dials and the sockets (SPEC.md 13.2, 13.31)
  * - failure.ts: telling the holders and the callers when the client can't go on (13.34)
+ * - stack.ts: keeping a caller's stack overflow out of the machine (13.34)
  * - clock.ts: the real clock and timers, also under a test's fake timers
  * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
  * - secret.ts: the secret, from a string, a file or a function
@@ -31,6 +32,7 @@ import { LifelineSocket } from "./lifeline.js";
 import { ClientLog, type Log } from "./log.js";
 import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
+import { emptyStack } from "./stack.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
@@ -117,6 +119,11 @@ export class Driver {
 			this.stopSoon();
 			return undefined;
 		}
+	}
+
+	/** Is `act` for a caller, whose stack may be nearly full. */
+	actSoon(what: (machine: Machine, now: number) => void): void {
+		void emptyStack.then(() => this.act(what));
 	}
 
 	/** Runs a step that feeds no input. Its error stops the client, like one in `act`. */

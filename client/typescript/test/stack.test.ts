@@ -1,0 +1,94 @@
+/** A caller's stack overflow fails that call alone: SPEC.md 13.34. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { connect, type Lock } from "../src/index.js";
+import { startTestServer } from "../src/testing.js";
+
+const LONG = { leaseMs: 600_000 };
+const DEPTHS = 800; // their frames take more than the 48 kB that a call may ask for
+
+const isOverflow = (error: unknown): boolean => error instanceof RangeError && /call stack/.test(error.message);
+
+/** Makes a call on a full stack, and again with one frame less, many times. Returns how many of the calls have succeeded. */
+async function atEachDepth(call: (depth: number) => unknown): Promise<number> {
+	const results: unknown[] = [];
+	const errors: unknown[] = [];
+	let depth = 0;
+	const descend = () => {
+		try {
+			descend();
+		} catch {}
+		if (depth < DEPTHS) {
+			try {
+				results[results.length] = call(depth++);
+			} catch (error) {
+				errors[errors.length] = error;
+			}
+		}
+	};
+	descend();
+	const outcomes = await Promise.allSettled(results);
+	const rejections = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason] : []));
+	assert.deepEqual(
+		[...errors, ...rejections].filter((error) => !isOverflow(error)),
+		[],
+	);
+	return outcomes.length - rejections.length;
+}
+
+test("an overflow of the caller's stack fails only its call, and leaves no lock", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const other = await locks.acquire("other", LONG);
+	const keys = Array.from({ length: DEPTHS }, (_, depth) => String(depth));
+	const calls: Record<string, (key: string) => unknown> = {
+		lock: (key) => locks.lock(key, () => {}, LONG),
+		lockAll: (key) => locks.lockAll([key, `${key}b`], () => {}, LONG),
+		holder: (key) => locks.holder(key),
+	};
+	for (const [name, call] of Object.entries(calls)) {
+		await call("compiled");
+		assert.ok((await atEachDepth((depth) => call(keys[depth] as string))) > 0, name);
+		assert.ok(other.held, name);
+	}
+	const callsOnALock: Record<string, (lock: Lock) => unknown> = {
+		keep: (lock) => lock.keep(),
+		release: (lock) => lock.release(),
+		dispose: (lock) => lock[Symbol.asyncDispose](),
+		detach: (lock) => lock.detach(),
+		releaseByToken: (lock) => locks.release(lock.key, lock.token),
+	};
+	for (const [name, call] of Object.entries(callsOnALock)) {
+		await call(await locks.acquire(name));
+		// A key that is still held would keep its acquire waiting.
+		const held = await Promise.all(keys.map((key) => locks.acquire(key, { ...LONG, waitMs: 30_000 })));
+		assert.ok((await atEachDepth((depth) => call(held[depth] as Lock))) > 0, name);
+		assert.ok(other.held, name);
+		await Promise.allSettled(held.map((lock) => (name === "detach" ? locks.release(lock.key, lock.token) : lock.release())));
+	}
+	const detached = await Promise.all(keys.map(async (key) => (await locks.acquire(key, { ...LONG, waitMs: 30_000 })).detach()));
+	await assert.rejects(locks.resume("compiled", 1n));
+	assert.ok((await atEachDepth((depth) => locks.resume(keys[depth] as string, detached[depth]?.token as string))) > 0);
+	assert.ok(other.held);
+});
+
+test("calls take effect in their order, although they begin later", async () => {
+	await using server = await startTestServer();
+	const locks = connect(server.address, { connectTimeoutMs: 30_000 });
+	const lock = await locks.acquire("door");
+	const order: string[] = [];
+	const blocks = [
+		locks.lock("door", () => order.push("first")),
+		locks.lockAll(["door", "gate"], () => order.push("second")),
+		locks.lockAll(["door"], () => order.push("third")),
+		locks.lock("door", () => order.push("fourth")),
+	];
+	await Promise.all([lock.release(), ...blocks]);
+	assert.deepEqual(order, ["first", "second", "third", "fourth"]);
+
+	const last = await locks.acquire("door");
+	const released = last.release();
+	assert.equal(last.held, false);
+	await Promise.all([locks.close(), released]);
+	assert.equal(last.signal.aborted, false);
+});
