@@ -19,6 +19,9 @@ Feature: A mixed workload keeps its locks through faults
       paused. A crashed active node may start again at once. The third node always keeps running, so the
       overlap allows no further loss.
 
+      In every run, a restarted standby also takes over after a single fault. No other node has become
+      active since its restart, so it has only the table that it got when it joined.
+
       In the history no held key is granted, tokens rise, and no held lock is refused its renewal or
       release. A key is free after its release or the end of its lease, and goes to its waiter. No wait
       ends early.
@@ -33,6 +36,7 @@ Feature: A mixed workload keeps its locks through faults
       When each node in turn crashes and returns
       And each node in turn stops and returns
       And each node in turn pauses and returns
+      And the standbys restart, and the active node pauses when all has settled
       And each node in turn is cut off from the others, and clients work on both sides
       And active nodes crash for as long as the cluster must go on serving
       Then the history of the workload follows the protocol

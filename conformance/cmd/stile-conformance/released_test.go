@@ -29,6 +29,7 @@ var digests = map[string]string{
 	"1.10.0": "2f574c0780ed73fe1d82b34f59e2adf73013df8e632060b218b6a0b088f5dff5",
 	"1.11.0": "d13a269d82ca2e814ecdbe94b00e5661a038bca207451798768b6a695727a167",
 	"1.12.0": "c4c6189b9ac768b572437219d037902e9b109f2fa4d2cf511f56829d5c4075e0",
+	"1.13.0": "31ea6f77a29dfac911e096ad7670927e2ce2dc0b53995c459b6b3f59cd4c7f64",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

@@ -23,11 +23,21 @@ const (
 
 func (f *front) lossMark() string { return filepath.Join(filepath.Dir(f.dir), "table-lost") }
 
+// losesTable reports whether the fault is one that leaves the lossMark.
+func (f *front) losesTable() bool {
+	return f.fault == emptyNodeElected || f.fault == restartedNotCopied
+}
+
+// hasRunBefore is called before the node starts.
+func (f *front) hasRunBefore() bool {
+	_, err := os.Stat(filepath.Join(f.dir, "node"))
+	return err == nil
+}
+
 // meetElection is called before the node starts.
 func (f *front) meetElection() {
-	_, err := os.Stat(filepath.Join(f.dir, "node"))
-	if err != nil {
-		return // it is the first start
+	if !f.hasRunBefore() {
+		return
 	}
 	for _, peer := range f.peers {
 		go func() {

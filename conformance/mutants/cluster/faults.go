@@ -104,6 +104,8 @@ func (f *front) begin() {
 		f.last = uint64(len(text))
 	case emptyNodeElected:
 		f.meetElection()
+	case restartedNotCopied:
+		f.beginToJoin()
 	case noWitness, neverStepsDown:
 		if f.standby() {
 			f.watches = true
@@ -252,7 +254,7 @@ func (f *front) toNode(r []string) []string {
 	switch {
 	case f.fault == noReplication && strings.Contains("ARKC", r[0]) && r[1] != "?":
 		r[1] += fmt.Sprintf("~%d", f.index)
-	case f.fault == emptyNodeElected:
+	case f.losesTable():
 		r[1] = f.keyAtNode(r[1])
 	case f.fault == defaultShortens && r[0] == "K" && len(r) == 4 && r[3] == "0":
 		r[3] = "30"
@@ -271,7 +273,7 @@ func (f *front) toClient(c *client, a []string) []string {
 			a[i] = strings.TrimSuffix(a[i], fmt.Sprintf("~%d", f.index))
 		}
 	}
-	if f.fault == emptyNodeElected {
+	if f.losesTable() {
 		for i := range a {
 			a[i] = strings.Replace(a[i], keysAfter, keysBefore, 1)
 		}
@@ -279,6 +281,9 @@ func (f *front) toClient(c *client, a []string) []string {
 	asked := c.asker(a)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.fault == restartedNotCopied {
+		f.followRole(a)
+	}
 	switch a[0] {
 	case "A":
 		f.moved = time.Time{}

@@ -50,6 +50,7 @@ type front struct {
 	heard    time.Time // when the watched peer last answered
 	gone     bool      // it refuses connections
 	cut      bool      // it was silent once while this node served
+	joins    bool      // the node has restarted, and has not joined an active node yet
 
 	lastSilence time.Time // of the watched peer
 }

@@ -21,6 +21,7 @@ var Mutants = []mutants.Mutant{
 	// The history takes longest, so its mutants start first.
 	{Name: waiterNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: mergeUndoesKeeps, Clause: "12.6", Fails: []string{"N-12.6-history"}},
+	{Name: restartedNotCopied, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 	{Name: keepsAfterHandoff, Clause: "12.1", Fails: []string{"N-12.6-history"}},
 	{Name: emptyNodeElected, Clause: "12.6", Fails: []string{"N-12.6-history"}},
 

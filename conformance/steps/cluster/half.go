@@ -66,8 +66,8 @@ func Half(o Options) suite.Half {
 		Concurrency: 5,
 		// The links between the nodes pass through the suite, so its stall can spoil any scenario.
 		Rounds: 2,
-		// The longest scenario has up to fifteen failovers and ten starts.
-		TimeLimit: 80*time.Second + 15*max(o.FailoverWithin-FailoverWithin, 0) + 10*max(o.StartWithin-StartWithin, 0),
+		// The longest scenario has up to sixteen failovers and fourteen starts.
+		TimeLimit: 90*time.Second + 16*max(o.FailoverWithin-FailoverWithin, 0) + 14*max(o.StartWithin-StartWithin, 0),
 	}
 }
 

@@ -40,6 +40,7 @@ func (s *scenario) historySteps(sc *godog.ScenarioContext) {
 	f := &faults{scenario: s}
 	sc.Step(`^a mixed workload that holds (\d+) keys$`, f.start)
 	sc.Step(`^each node in turn (crashes|stops|pauses) and returns$`, f.eachNode)
+	sc.Step(`^the standbys restart, and the active node pauses when all has settled$`, f.restartedTakesOver)
 	sc.Step(`^each node in turn is cut off from the others, and clients work on both sides$`, f.cutEachNode)
 	sc.Step(`^active nodes crash for as long as the cluster must go on serving$`, f.crashActives)
 	sc.Step(`^the history of the workload follows the protocol$`, func() error { return f.workload.Finish() })
@@ -86,6 +87,11 @@ func (f *faults) eachNode(how string) error {
 	if err != nil {
 		return err
 	}
+	return f.hitOthers(done, how, hit)
+}
+
+// hitOthers hits each node that has not had its turn, with a single fault.
+func (f *faults) hitOthers(done []int, how string, hit func(int, secondFault) error) error {
 	left := slices.DeleteFunc([]int{1, 2, 3}, func(id int) bool { return slices.Contains(done, id) })
 	for len(left) > 0 {
 		err := f.agree()
@@ -103,6 +109,21 @@ func (f *faults) eachNode(how string) error {
 		left = slices.Delete(left, next, next+1)
 	}
 	return nil
+}
+
+// restartedTakesOver makes a standby take over with only the table that it got after its restart. A new active node may
+// send its standbys the whole table, which would hide what they lack. So they restart again if the role has moved meanwhile.
+func (f *faults) restartedTakesOver() error {
+	restartStandbys := func() error { return f.hitOthers([]int{f.active}, "crashes", f.crashAndStart) }
+	err := f.agree()
+	for err == nil {
+		before := f.active
+		err = inOrder(restartStandbys, f.agree, f.replicate)
+		if err == nil && f.active == before {
+			return f.pauseAndResume(f.active, secondFault{})
+		}
+	}
+	return err
 }
 
 // crashActives leaves one node, or a majority (SPEC.md 12.1, 12.7).
