@@ -51,14 +51,23 @@ func (u *user) oneIn(n int) bool { return u.random.IntN(n) == 0 }
 
 func oneOf[T any](u *user, choices ...T) T { return choices[u.random.IntN(len(choices))] }
 
-// begin returns nil if the workload is over.
-func (u *user) begin(r testee.Request) *testee.Call {
+// send returns nil if the workload is over.
+func (u *user) send(r testee.Request) *testee.Call {
 	if isClosed(u.abandoned) {
 		return nil
 	}
 	c, err := u.session.Send(r)
 	if err != nil {
 		u.w.Fault(u.sessionError(err))
+		return nil
+	}
+	return c
+}
+
+// begin is send for a call that must end.
+func (u *user) begin(r testee.Request) *testee.Call {
+	c := u.send(r)
+	if c == nil {
 		return nil
 	}
 	u.begun = append(u.begun, c)
@@ -98,9 +107,11 @@ func (u *user) endsSoon(c *testee.Call) bool {
 
 func (u *user) do(r testee.Request) testee.Reply { return u.reply(u.begin(r)) }
 
-// giveUp is ignored by a testee whose library can't cancel a call.
+// giveUp doesn't wait for the reply, because the profile safe doesn't need the command cancel (TESTEE.md).
 func (u *user) giveUp(c *testee.Call) {
-	u.do(testee.Request{Do: "cancel", Call: c.Request.ID})
+	if !isClosed(c.Done()) {
+		u.send(testee.Request{Do: "cancel", Call: c.Request.ID})
+	}
 }
 
 // acquire returns the reply, whose ID names the lock. Now and then the user gives up.
