@@ -40,6 +40,7 @@ var clusterByHand = []string{
 // serverByHand is the same for a single server, which the suite can't restart or configure. The manual has the same list.
 var serverByHand = []string{
 	"Tokens go on rising after a restart, also after a crash or a power cut, and if the clock has gone back.",
+	"Tokens don't wrap around when a counter overflows.",
 	"Leases and waits run on a monotonic clock.",
 	"No change of a limit or a setting shortens a lease that was granted.",
 }
