@@ -106,6 +106,11 @@ JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES))
 test test-alloc test-stile test-all test-slow test-alone test-together test-machinery test-seeds test-faults faults race verify \
 	conformance clients demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -ldflags=-w
 
+# As in a release: with glibc, the threads that stile reserves need 2 GiB of virtual memory. The other targets share
+# the compiled packages with the build, so they have the same setting. Only the race detector needs cgo.
+export CGO_ENABLED = 0
+race: export CGO_ENABLED = 1
+
 # Go's tools and the quick tests allocate much and keep little, so collecting less often saves time.
 build test test-machinery verify lint api installs: export GOGC = 400
 
@@ -442,7 +447,7 @@ dist-extras: build
 
 # With goreleaser's flags, but without goreleaser, which takes minutes to compile.
 packages:
-	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w $(LDFLAGS)' \
+	$(GO) build -trimpath -buildvcs=false -ldflags '-s -w $(LDFLAGS)' \
 	  -o '$(PACKAGES)'/binaries/$$($(GO) env GOOS)-$$($(GO) env GOARCH)/ ./server/cmd/stiled ./tools/cmd/stile
 	MAKEFLAGS= .ci/pack '$(PACKAGES)' $(CLIENTS)
 

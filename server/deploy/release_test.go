@@ -85,3 +85,13 @@ func TestGitHubKeepsTheNamesOfAPreRelease(t *testing.T) {
 		t.Errorf("the files of the release are\n%q, want\n%q", got, want)
 	}
 }
+
+// With cgo and glibc, stile lock aborts under a ulimit -v of less than 2 GiB.
+func TestBuildHasNoCgo(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "1")
+	t.Setenv("MAKEFLAGS", "")
+	out, err := exec.Command("make", "-s", "-C", "../..", "--no-print-directory", "build", "GO=printenv CGO_ENABLED; true").Output()
+	if err != nil || string(out) != "0\n" {
+		t.Errorf("make build gives Go CGO_ENABLED=%q, and ends with %v", out, err)
+	}
+}
