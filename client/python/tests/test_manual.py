@@ -86,12 +86,22 @@ def test_back_end(stile_node: str) -> None:
                 time.sleep(0.1)
         return acquire(*arguments)
 
+    def extend(locks: stile_lock.Client, key: str, ttl: float) -> None:
+        (call,) = re.findall(r"`(locks\.resume.*?)`", (DOCS / "patterns.md").read_text())
+        before, began = locks.holder(key), time.monotonic()
+        time.sleep(0.1)
+        exec(call, {"locks": locks, "key": key, "holder": before, "ttl": ttl})
+        after = locks.holder(key)
+        assert after
+        assert after.expires_in > ttl - (time.monotonic() - began) + 0.05
+
     with stile_lock.Client(stile_node) as first, stile_lock.Client(stile_node) as second:
         acquire, _ = back_end(first)
         _, release = back_end(second)
         assert patiently(acquire, "user josé", "ann", 600) is True
         assert patiently(acquire, "user josé", "bob", 600) is False
         assert not release("user josé", "bob")
+        extend(second, "user%20jos%C3%A9", 600)
         assert release("user josé", "ann")
         assert not release("user josé", "ann")
 
