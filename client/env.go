@@ -118,13 +118,13 @@ type tlsFiles struct{ ca, cert, key string }
 func (e *environment) tlsFiles(log *logqueue.Queue) *tlsFiles {
 	f := tlsFiles{e.get("STILE_TLS_CA"), e.get("STILE_TLS_CERT"), e.get("STILE_TLS_KEY")}
 	switch on := e.get("STILE_TLS"); strings.ToLower(on) {
-	case "true", "1", "yes":
-	case "false", "0", "no", "":
+	case "true", "1", "yes", "on":
+	case "false", "0", "no", "off", "":
 		if f == (tlsFiles{}) {
 			return nil
 		}
 	default:
-		e.check("STILE_TLS", fmt.Errorf("%q is neither true nor false: write true, 1, yes, false, 0 or no", on))
+		e.check("STILE_TLS", fmt.Errorf("%q is neither true nor false: write true, 1, yes, on, false, 0, no or off", on))
 	}
 	if _, err := f.read(log); err != nil && e.err == nil {
 		e.err = fmt.Errorf("%w: %w", ErrInvalid, err)

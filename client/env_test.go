@@ -73,7 +73,7 @@ func TestBadEnvironment(t *testing.T) {
 		"STILE_NAME=a b":          "1 to 64 bytes",
 		"STILE_RETRY_FOR=30":      "with a unit",
 		"STILE_RETRY_FOR=-1s":     "below 0",
-		"STILE_TLS=on":            "write true",
+		"STILE_TLS=maybe":         "write true",
 		"STILE_TLS_CA=":           "without a value",
 		"STILE_TLS_CA=go.mod":     "no certificate",
 		"STILE_TLS_KEY=something": "set both",
@@ -119,4 +119,14 @@ func FuzzMalformedPEM(f *testing.F) {
 			t.Errorf("block %d", n)
 		}
 	})
+}
+
+func TestSwitchTakesOnAndOff(t *testing.T) {
+	for text, want := range map[string]bool{"on": true, "ON": true, "off": false, "Off": false} {
+		cfg, _, err := fromEnv([]string{"STILE_TLS=" + text})
+		check(t, err)
+		if got := cfg.tlsFiles != nil; got != want {
+			t.Errorf("with STILE_TLS=%s, TLS is %v", text, got)
+		}
+	}
 }

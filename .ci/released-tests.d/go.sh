@@ -15,6 +15,7 @@ released_go() {
   cd "$tree" || return
   rm client/parts_test.go # the private parts, one by one
   perl -0pi .ci/released-tests.d/go.pl client/*_test.go
+  perl -pi -e 's/STILE_TLS=on/STILE_TLS=maybe/' client/*_test.go # "on" was their example of a wrong value
   cp "$OLDPWD/client/inside_test.go" client/
   # Some tests don't wait for a goroutine whose release outlasts Close (SPEC.md 13.31).
   perl -pi -e 's/w\.t\.Cleanup\(func\(\) \{ c\.Close\(\)\K/; time.Sleep(resendFor)/' client/harness_test.go

@@ -33,6 +33,8 @@ released_java() {
   # Some tests of the API import an internal class from the package that it had in their release.
   perl -pi -e 's/stilelock\.internal\.\K(?=Address;)/machine./; s/stilelock\.internal\.\K(?=Log;)/driver./' \
     "$java"/stile-lock/src/test/java/io/github/stilelock/*.java
+  # "on" was their example of a wrong value.
+  perl -pi -e 's/STILE_TLS, on,/STILE_TLS, maybe,/' "$java"/stile-lock/src/test/java/io/github/stilelock/*.java
   while read -r entry; do
     case $entry in
     */) rm -r "${java:?}/$entry" ;;

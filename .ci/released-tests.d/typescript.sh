@@ -24,6 +24,7 @@ released_typescript() (
   rm -r test examples
   cp -R "$release"/client/typescript/{test,examples} . || return
   ln -s "$tool/node_modules" .
+  perl -pi -e 's/STILE_TLS: "on"/STILE_TLS: "maybe"/' test/*.ts # "on" was their example of a wrong value
 
   sed -En "s/ +# .*//; s/^(all|${release##*/}) +//p" "$root/.ci/released-tests.d/typescript.txt" >excluded
   while IFS= read -r file; do rm -f "test/$file"; done < <(grep '\.test\.ts$' excluded)

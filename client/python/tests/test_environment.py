@@ -113,3 +113,8 @@ def test_a_server_that_asks_for_everything(tmp_path: Path, monkeypatch: pytest.M
     own_key.write_bytes(subprocess.check_output(command))
     with pytest.raises(ValueError, match=r"STILE_TLS_KEY .* without a password"):
         stile.Client.from_env()
+
+
+@pytest.mark.parametrize(("text", "is_on"), [("on", True), ("ON", True), ("off", False), ("Off", False)])
+def test_a_switch_takes_on_and_off(text: str, is_on: bool) -> None:
+    assert bool(read_environment({"STILE_TLS": text}, {}).get("tls")) == is_on

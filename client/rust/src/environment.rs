@@ -96,9 +96,9 @@ impl Environment {
     /// Returns the name of a variable that asks for TLS.
     pub fn tls(&self) -> Result<Option<&'static str>> {
         let is_on = match self.text("STILE_TLS")?.map(str::to_ascii_lowercase).as_deref() {
-            Some("true" | "1" | "yes") => true,
-            Some("false" | "0" | "no") | None => false,
-            Some(_) => return Err(invalid("STILE_TLS", "expected true, 1, yes, false, 0 or no")),
+            Some("true" | "1" | "yes" | "on") => true,
+            Some("false" | "0" | "no" | "off") | None => false,
+            Some(_) => return Err(invalid("STILE_TLS", "expected true, 1, yes, on, false, 0, no or off")),
         };
         let mut files = TLS_FILES.into_iter();
         Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))

@@ -72,10 +72,10 @@ export function parseDuration(text: string): number {
 }
 
 function parseBoolean(text: string): boolean {
-	if (!/^(true|1|yes|false|0|no)$/i.test(text)) {
+	if (!/^(true|1|yes|on|false|0|no|off)$/i.test(text)) {
 		throw new Error(`${JSON.stringify(text)} is not valid: give true or false`);
 	}
-	return /^[t1y]/i.test(text);
+	return /^([t1y]|on)/i.test(text);
 }
 
 function tlsOf(env: Variables): Environment["readTls"] {

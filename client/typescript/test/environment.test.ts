@@ -42,6 +42,8 @@ test("variables become options, and options win", () => {
 	const { addresses, options, readTls } = readEnvironment(env, { name: undefined });
 	assert.deepEqual([addresses, options.name, options.retryForMs, typeof readTls], ["a,b", "büro", 90_000, "function"]);
 	assert.ok(readEnvironment({ STILE_TLS: "false", STILE_TLS_CA: pem }, {}).readTls, "a file implies TLS");
+	assert.ok(readEnvironment({ STILE_TLS: "On" }, {}).readTls);
+	assert.equal(readEnvironment({ STILE_TLS: "off" }, {}).readTls, undefined);
 	const own: ConnectOptions = { name: "me", retryForMs: 0, tls: false, secret: "sesame" };
 	const overruled = readEnvironment({ ...env, STILE_SECRET_FILE: join(folder, "missing") }, own);
 	assert.deepEqual([overruled.options, overruled.readTls], [own, undefined]);
@@ -58,7 +60,7 @@ test("an error names the variable, and no secret", () => {
 		[{ STILE_RETRY_FOR: "30" }, /^STILE_RETRY_FOR: .*unit/],
 		[{ STILE_SECRET_FILE: secret }, /^STILE_SECRET_FILE: line 1/],
 		[{ STILE_SECRET_FILE: join(folder, "sesame") }, /^STILE_SECRET_FILE: .*ENOENT/],
-		[{ STILE_TLS: "on" }, /^STILE_TLS: .*true or false/],
+		[{ STILE_TLS: "maybe" }, /^STILE_TLS: .*true or false/],
 		[{ STILE_TLS_CA: "" }, /^STILE_TLS_CA is empty/],
 		[{ STILE_TLS_CA: secret }, /^STILE_TLS_CA: .*no certificate/],
 		[{ STILE_TLS_CERT: pem }, /STILE_TLS_KEY belong together/],

@@ -90,9 +90,10 @@ def client_name(text: str) -> str:
 
 
 def parse_switch(text: str) -> bool:
-    if text.lower() not in ("true", "1", "yes", "false", "0", "no"):
-        raise ValueError(f"{text!r} is neither true nor false: write true, 1, yes, false, 0 or no")
-    return text.lower() in ("true", "1", "yes")
+    is_on = text.lower() in ("true", "1", "yes", "on")
+    if not is_on and text.lower() not in ("false", "0", "no", "off"):
+        raise ValueError(f"{text!r} is neither true nor false: write true, 1, yes, on, false, 0, no or off")
+    return is_on
 
 
 def parse_duration(text: str) -> float:

@@ -94,6 +94,7 @@ fn variables_configure_tls_and_code_wins() {
     run(&mut with("STILE_TLS_KEY=sec1.key STILE_TLS=false STILE_NAME=billing"));
     run(&mut with("FORM=code STILE_SECRET_FILE=missing STILE_NAME= STILE_RETRY_FOR=soon"));
     run(with("STILE_TLS=true SSL_CERT_FILE=ca.pem").env_remove("STILE_TLS_CA"));
+    run(&mut program_for(&Node::start(), "STILE_TLS=off"));
     let fails = |command: &mut Command, expected: &str| {
         let output = command.output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

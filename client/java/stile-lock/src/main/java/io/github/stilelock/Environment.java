@@ -113,8 +113,8 @@ final class Environment {
 
   private static boolean isTrue(String text) {
     return switch (text.toLowerCase(Locale.ROOT)) {
-      case "true", "1", "yes" -> true;
-      case "false", "0", "no" -> false;
+      case "true", "1", "yes", "on" -> true;
+      case "false", "0", "no", "off" -> false;
       default -> throw new IllegalArgumentException("\"" + text + "\": write true or false");
     };
   }

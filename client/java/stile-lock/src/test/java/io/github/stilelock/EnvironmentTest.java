@@ -103,9 +103,21 @@ class EnvironmentTest {
   }
 
   @Test
-  void tlsAloneTrustsOnlyTheJvm() {
+  void tlsMayBeOff() throws Exception {
+    try (var plain = new TestServer();
+        Stile locks =
+            Stile.fromEnv(Map.of("STILE_ADDRS", plain.addresses(), "STILE_TLS", "off"))
+                .retryFor(Duration.ofMinutes(1))
+                .connect()) {
+      assertThat(locks.holder("door")).isEmpty();
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"Yes", "on"})
+  void tlsAloneTrustsOnlyTheJvm(String on) {
     try (Stile locks =
-        Stile.fromEnv(Map.of("STILE_ADDRS", node.addresses(), "STILE_TLS", "Yes")).connect()) {
+        Stile.fromEnv(Map.of("STILE_ADDRS", node.addresses(), "STILE_TLS", on)).connect()) {
       await()
           .atMost(Duration.ofSeconds(60))
           .untilAsserted(
@@ -138,7 +150,7 @@ class EnvironmentTest {
     "STILE_RETRY_FOR, 30, with a unit",
     "STILE_RETRY_FOR, -1s, with a unit",
     "STILE_RETRY_FOR, 9999999h, too long",
-    "STILE_TLS, on, true or false",
+    "STILE_TLS, maybe, true or false",
     "STILE_TLS_CA, '', without a value",
     "STILE_TLS_CA, @secret, no certificate",
     "STILE_TLS_CA, @cut.pem, block 1",
