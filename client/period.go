@@ -48,7 +48,8 @@ func (p Period) aligned() bool { return p.ofClock || p.days > 0 }
 func (p Period) check() error {
 	switch {
 	case p.ofClock && (p.minutes < 1 || 60%p.minutes != 0):
-		return fmt.Errorf("%w: the period is %d minutes, which does not divide 60: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60", ErrInvalid, p.minutes)
+		return fmt.Errorf("%w: the period is %d minutes, which does not divide 60: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60. "+
+			"For a schedule, use the longest period that fits between two starts, such as Hour for a job every 6 hours", ErrInvalid, p.minutes)
 	case p == Period{}:
 		return fmt.Errorf("%w: the period is 0, it must be a millisecond or more", ErrInvalid)
 	}

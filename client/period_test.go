@@ -28,7 +28,7 @@ func TestMinutesMustDivideAnHour(t *testing.T) {
 		for _, n := range []int{0, -15, 7, 120} {
 			_, err := c.RunOnce(bg, "k", Minutes(n, nil), nothing)
 			wantErr(t, err, ErrInvalid, DidNotHappen)
-			if !strings.Contains(err.Error(), "divide 60") {
+			if !strings.Contains(err.Error(), "divide 60") || !strings.Contains(err.Error(), "such as Hour") {
 				t.Error(err)
 			}
 		}

@@ -54,6 +54,9 @@ def test_the_names_of_periods() -> None:
     for name in ("0 minutes", "7 minutes", "120minutes"):
         with pytest.raises(ValueError, match="does not divide an hour"):
             length_of(name)
+    for name in ("6hours", "360 minutes"):
+        with pytest.raises(ValueError, match="such as 'hour'"):
+            length_of(name)
     rng, pieces = random.Random(1), ["1", "5", "0", " ", "minutes", "hour", "-", "\n", "9" * 5000, "\u0663"]
     for _ in range(5000):
         try:

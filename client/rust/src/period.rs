@@ -119,7 +119,9 @@ impl Period {
             Kind::Clock(minutes, _) if !60_u32.is_multiple_of(minutes) => {
                 Err(crate::Error::invalid(format!(
                     "a period of {minutes} minutes does not divide an hour: \
-                     give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60"
+                     give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60. For a schedule, use the \
+                     longest period that fits between two starts, such as an hour for a job every \
+                     6 hours"
                 )))
             }
             #[cfg(feature = "calendar")]

@@ -52,6 +52,8 @@ export function periodAt(period: Every, now: number): Period {
 	return { until, horizon, leaseMs: Math.min(until - now, length) };
 }
 
+const FOR_A_SCHEDULE = 'For a schedule, use the longest period that fits between two starts, such as "hour" for a job every 6 hours';
+
 /** Returns the length of a period below a day. */
 export function parseMinutes(every: string): number {
 	if (every === "hour" || every === "minute") {
@@ -59,11 +61,12 @@ export function parseMinutes(every: string): number {
 	}
 	const digits = /^(\d+) ?minutes$/.exec(every)?.[1];
 	if (digits === undefined) {
-		throw new RangeError(`every is ${inspect(every)}: it must be "month", "week", "day", "hour", "minute" or like "15minutes"`);
+		const names = '"month", "week", "day", "hour", "minute" or like "15minutes"';
+		throw new RangeError(`every is ${inspect(every)}: it must be ${names}. ${FOR_A_SCHEDULE}`);
 	}
 	const minutes = Number(digits);
 	if (minutes > 60 || 60 % minutes !== 0) {
-		const remedy = "use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60, or pass a duration in milliseconds";
+		const remedy = `use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60. ${FOR_A_SCHEDULE}`;
 		throw new RangeError(`every is ${inspect(every)}, but the number of minutes must divide 60: ${remedy}`);
 	}
 	return minutes;

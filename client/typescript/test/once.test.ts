@@ -280,6 +280,9 @@ test("periods below a day end as the vectors say", () => {
 	for (const minutes of [0, 7, 120]) {
 		assert.throws(() => periodAt({ every: `${minutes}minutes` }, START), /^RangeError: .*must divide 60/);
 	}
+	for (const every of ["6hours", "360minutes"]) {
+		assert.throws(() => parseMinutes(every), /such as "hour"/);
+	}
 });
 
 test("fuzz: a period that is accepted divides an hour", () => {

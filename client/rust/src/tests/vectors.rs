@@ -277,7 +277,8 @@ fn clock_periods() {
     }
     for minutes in [0, 7, 45, 120] {
         let span = Period::minutes(minutes, Some("UTC")).span(std::time::SystemTime::now(), None);
-        assert!(span.is_err_and(|error| error.to_string().contains("does not divide an hour")));
+        let error = span.err().unwrap().to_string();
+        assert!(error.contains("does not divide an hour") && error.contains("such as an hour"));
     }
 }
 

@@ -51,6 +51,9 @@ func (k *onceCommand) zone() (*time.Location, error) {
 	return time.Local, nil
 }
 
+// forASchedule keeps users of cron from a duration, with which a late start makes the next run skip.
+const forASchedule = "For a schedule, give the longest period that fits between two starts, such as --every hour for a job every 6 hours"
+
 // alignedPeriod reads the texts of SPEC.md 13.23.
 func alignedPeriod(text string, zone *time.Location) (none client.Period, _ error) {
 	word := strings.ToLower(strings.TrimSpace(text))
@@ -71,13 +74,14 @@ func alignedPeriod(text string, zone *time.Location) (none client.Period, _ erro
 	if number != "" && (unit == "minutes" || unit == " minutes") {
 		n, err := strconv.Atoi(number)
 		if err != nil || n == 0 || 60%n != 0 {
-			return none, failed(ExitFailure, "--every %s does not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes", text)
+			return none, failed(ExitFailure, "--every %s does not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes. %s", text, forASchedule)
 		}
 		return client.Minutes(n, zone), nil
 	}
 	hint := ""
 	if strings.HasPrefix(strings.TrimSpace(unit), "d") && number != "" {
-		hint = ": a day can be a calendar day or 24 hours, so write a duration in hours, like 168h"
+		hint = " (a day can be a calendar day or 24 hours, so write a duration in hours, like 168h)"
 	}
-	return none, failed(ExitFailure, "--every %s is not a period: give minute, 15minutes, hour, day, week or month, or a duration like 24h%s", text, hint)
+	return none, failed(ExitFailure, "--every %s is not a period: give minute, 15minutes, hour, day, week or month. %s. Without a schedule, you can give a duration like 24h%s",
+		text, forASchedule, hint)
 }

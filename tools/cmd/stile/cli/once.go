@@ -32,11 +32,15 @@ func (*onceCommand) Help() string {
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
     */15 * * * * stile once sync --every 15minutes -- /usr/local/bin/sync
 
+If the line has &&, | or >, put all of it into -c. Otherwise the machines that skip the command still run the rest of the line:
+
+    0 4 * * * stile once backup --every day -c 'dump >db.sql && upload db.sql'
+
 When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds. After you shorten the period, the old record still counts: stile warns, and prints the command that ends it.
 
 If the command fails, the next machine that asks runs it again. If the machine dies during the run, another machine can take over when the lease has expired. By default, however, the other machines wait for only 5 seconds, so usually none is left to take over. With --wait 1h they wait for an hour, but at most for half of the remaining period. A command that hangs blocks all other machines, so limit its time with --max-hold.
 
-For a job that cron or a timer starts, use an aligned period: --every 15minutes begins at :00, :15, :30 and :45, and --every day at midnight, also with daylight saving time. A duration like --every 15m counts from the start of stile, or from the end of its wait. A late run can therefore block the next run: if the run for 10:00 starts at 10:01, the run at 10:15 is skipped. Only 5 seconds of lateness are tolerated. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease. A week needs a limit of 168h, and a month needs 744h.
+For a job that cron or a timer starts, use an aligned period: --every 15minutes begins at :00, :15, :30 and :45, and --every day at midnight, also with daylight saving time. Choose the longest period that fits between two starts, such as --every hour for a job every 6 hours. A duration like --every 15m counts from the start of stile, or from the end of its wait. A late run can therefore block the next run: if the run for 10:00 starts at 10:01, the run at 10:15 is skipped. Only 5 seconds of lateness are tolerated. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease. A week needs a limit of 168h, and a month needs 744h.
 
 If the servers or stile are of an older release, KEY stays locked for the period, without a record. An outage of the servers then keeps KEY locked for longer, so leave a margin: start a job with --every day well after midnight, or give --every 23h.
 

@@ -62,6 +62,8 @@ func TestPeriod(t *testing.T) {
 		{"15min", "", "not a period"},
 		{"15M", "", "not a period"},
 		{"90 minutes", "", "does not divide an hour"},
+		{"6hours", "", "--every hour"},
+		{"360minutes", "", "--every hour"},
 		{"daily", "", "day, week or month"},
 		{"", "", "not a period"},
 		{"minutes", "", "15minutes"},

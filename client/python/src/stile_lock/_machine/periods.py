@@ -12,6 +12,10 @@ DAY = 86_400
 NAMES = "'minute', '15 minutes', 'hour', 'day', 'week' or 'month'"
 
 _LENGTHS = {"minute": 60, "hour": 3600, "day": DAY, "week": 7 * DAY, "month": 31 * DAY}
+_ADVICE = (
+    "For a schedule, use the longest period that fits between two starts, such as 'hour' for a job every 6 hours. "
+    "Without a schedule, you can give a duration in seconds"
+)
 _MINUTES = re.compile(r"([0-9]{1,9}) ?minutes")
 
 
@@ -21,12 +25,12 @@ def length_of(period: str) -> int:
         return _LENGTHS[period]
     match = _MINUTES.fullmatch(period)
     if not match:
-        raise ValueError(f"period is {period!r}: it must be {NAMES}, or a duration in seconds")
+        raise ValueError(f"period is {period!r}: it must be {NAMES}. {_ADVICE}")
     minutes = int(match[1])
     if minutes == 0 or 60 % minutes:
         raise ValueError(
             f"period is {period!r}, which does not divide an hour: "
-            "use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes, or a duration in seconds"
+            f"use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes. {_ADVICE}"
         )
     return minutes * 60
 

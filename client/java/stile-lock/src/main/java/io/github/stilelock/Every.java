@@ -50,8 +50,9 @@ public final class Every {
   public static Every minutes(int minutes, ZoneId zone) {
     if (minutes < 1 || 60 % minutes != 0) {
       throw new IllegalArgumentException(
-          ("%d minutes do not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60, or"
-                  + " use Every.of for a period that is not aligned to the clock")
+          ("%d minutes do not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60. For"
+                  + " a schedule, use the longest period that fits between two starts, such as"
+                  + " Every.hour() for a job every 6 hours")
               .formatted(minutes));
     }
     return new Every(new Period.Clock(requireNonNull(zone, "zone"), Duration.ofMinutes(minutes)));

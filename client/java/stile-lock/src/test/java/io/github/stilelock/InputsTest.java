@@ -48,7 +48,8 @@ class InputsTest {
           .isEqualTo(vector.get("until").getAsString());
     }
     for (int minutes : new int[] {-15, 0, 7, 120}) {
-      assertThatThrownBy(() -> Every.minutes(minutes)).hasMessageContaining("divide an hour");
+      assertThatThrownBy(() -> Every.minutes(minutes))
+          .hasMessageContainingAll("divide an hour", "Every.hour()");
     }
   }
 
