@@ -79,7 +79,7 @@ func OpenStore(dir string) (*Store, error) {
 	if err := disk.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("state directory %s can't be created: %w; %s", dir, err, remedy(err))
 	}
-	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	lock, err := disk.Create(filepath.Join(dir, lockFile), os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("state directory %s can't be written: %w; %s", dir, err, remedy(err))
 	}
@@ -344,7 +344,8 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 func (s *Store) put(r record) (err error) {
 	// Each attempt writes a new file. After a failed fsync the kernel may have dropped the data
 	// of a file, and a second fsync of it would succeed all the same.
-	f, err := os.CreateTemp(s.dir, epochFile+".new-*")
+	name := fmt.Sprintf("%s.new-%d", epochFile, rand.Uint64())
+	f, err := disk.Create(filepath.Join(s.dir, name), os.O_RDWR|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}

@@ -36,8 +36,8 @@ func repair(cfg *config.Config) (string, error) {
 	if !fencing.HasEpoch(cfg.StateDir) && !node.HasQuorumLog(cfg.StateDir) {
 		return "", noLog // and nothing is created in a wrong directory
 	}
-	// A node has created that file, so it belongs to the node's user.
-	if err := disk.BecomeOwnerOf(filepath.Join(cfg.StateDir, "lock")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := becomeUserOfNode(cfg.StateDir)
+	if err != nil {
 		return "", fmt.Errorf("can't act as the owner of state directory %s: %w; run this as the node's user", cfg.StateDir, err)
 	}
 	store, err := fencing.OpenStore(cfg.StateDir) // fails while the node runs
@@ -66,4 +66,18 @@ func repair(cfg *config.Config) (string, error) {
 	epoch := store.Known()
 	epoch.N = max(epoch.N, store.Second(time.Now())) + skippedEpochs
 	return fmt.Sprintf(forced, position), store.Remember(context.Background(), epoch)
+}
+
+// becomeUserOfNode makes a process of root go on as the user whose node has the state directory.
+func becomeUserOfNode(stateDir string) error {
+	// A node of root gives its files to the directory's owner, who need not be able to reach them.
+	if disk.OnlyRootCanUse(stateDir, "log", "wal") {
+		return nil
+	}
+	// A node has created that file, so it belongs to the node's user.
+	err := disk.BecomeOwnerOf(filepath.Join(stateDir, "lock"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

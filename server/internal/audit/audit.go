@@ -21,6 +21,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/access"
+	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 )
@@ -359,7 +360,7 @@ func (l *Log) reopen() error {
 		l.file, l.torn = nil, false
 	}
 	// A pipe without a reader must not keep the node from starting.
-	file, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o640)
+	file, err := disk.Create(l.path, os.O_WRONLY|os.O_APPEND|syscall.O_NONBLOCK, 0o640)
 	if err == nil {
 		l.file = file
 	}

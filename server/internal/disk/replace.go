@@ -9,7 +9,7 @@ import (
 // Replace gives a file a new content durably. After a crash the file has the old content or the new one.
 func Replace(path string, content []byte) error {
 	temporary := path + ".new"
-	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := Create(temporary, os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

@@ -144,7 +144,7 @@ func makeDir(dir string) error {
 	if exists(dir) {
 		return nil
 	}
-	return errors.Join(os.MkdirAll(dir, 0o700), disk.SyncDir(filepath.Dir(dir)))
+	return errors.Join(disk.MakeSubdir(dir), disk.SyncDir(filepath.Dir(dir)))
 }
 
 // Remove succeeds if the file is gone already.
@@ -163,7 +163,11 @@ func (f *files) Sync() error { return disk.SyncDir(f.dir) }
 func (f *files) WriteAt(name string, data []byte, offset int64) (err error) {
 	file := f.mark
 	if name != wal.MarkName || file == nil {
-		if file, err = os.OpenFile(f.path(name), os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+		file, err = os.OpenFile(f.path(name), os.O_WRONLY, 0) // one system call, as a commit may be waiting
+		if errors.Is(err, fs.ErrNotExist) {
+			file, err = disk.Create(f.path(name), os.O_WRONLY, 0o600)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -84,7 +84,7 @@ func (f *files) move() error {
 func newName(segment string) string { return strings.TrimSuffix(segment, oldSuffix) + newSuffix }
 
 func putUpSignpost(dir string) error {
-	return errors.Join(makeDir(dir), os.WriteFile(filepath.Join(dir, "README"), []byte(signpostText), 0o600))
+	return errors.Join(makeDir(dir), disk.WriteFile(filepath.Join(dir, "README"), []byte(signpostText)))
 }
 
 func (f *files) moveTo(dir, old string) error {

@@ -42,7 +42,7 @@ func checkVolume(stateDir string) error {
 	probe := filepath.Join(dir, partialCopy)
 	_, err := os.ReadDir(dir)
 	if err == nil {
-		err = os.WriteFile(probe, nil, 0o600)
+		err = disk.WriteFile(probe, nil)
 	}
 	if err == nil {
 		err = os.Remove(probe)
@@ -95,7 +95,7 @@ func copyFile(from, to string) error {
 		return fmt.Errorf("%s belongs to another log, and each node needs a directory of its own", to)
 	}
 	partial := filepath.Join(filepath.Dir(to), partialCopy)
-	file, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := disk.Create(partial, os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (d Dir) Read(name string) ([]byte, error) { return os.ReadFile(filepath.Joi
 
 // Open implements FS.
 func (d Dir) Open(name string, size int64) (File, error) {
-	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := disk.Create(filepath.Join(string(d), name), os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (d Dir) ReadAt(name string, b []byte, offset int64) (int, error) {
 
 // OpenRandom is that of RandomFS.
 func (d Dir) OpenRandom(name string, size int64) (RandomFile, error) {
-	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := disk.Create(filepath.Join(string(d), name), os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,124 @@
+package e2e
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stile-lock/stile/conformance/need"
+)
+
+const serviceUser = 54321
+
+// dirOfService returns a directory of serviceUser, in a directory that only root can enter.
+func dirOfService(t *testing.T) string {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files to another user")
+	}
+	dir := t.TempDir()
+	must(t, os.Chmod(filepath.Dir(dir), 0o700))
+	must(t, os.Chown(dir, serviceUser, serviceUser))
+	return dir
+}
+
+func ownerOf(t *testing.T, path string) uint32 {
+	t.Helper()
+	info, err := os.Stat(path)
+	must(t, err)
+	return info.Sys().(*syscall.Stat_t).Uid
+}
+
+func TestANodeOfRootKeepsTheOwnerOfTheStateDirectory(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, mode string
+		volume     bool
+	}{{"async", "async", false}, {"quorum", "quorum", false}, {"volume", "quorum", true}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			dirs := []string{dirOfService(t), dirOfService(t)}
+			if c.volume {
+				must(t, os.Symlink(dirs[1], filepath.Join(dirs[0], "wal")))
+			}
+			n := startIn(t, dirs[0], "--replication="+c.mode, "--audit-log="+filepath.Join(dirs[0], "audit"))
+			if c.mode == "quorum" {
+				n.waitFor("moved the Raft log")
+			}
+			n.dial().acquire("key", "10")
+			n.kill()
+			for _, dir := range dirs {
+				must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+					must(t, err)
+					owner := ownerOf(t, path)
+					if owner != serviceUser {
+						t.Errorf("%s belongs to user %d", path, owner)
+					}
+					return nil
+				}))
+			}
+		})
+	}
+}
+
+func TestANodeOfRootGivesAwayNoFileBehindALink(t *testing.T) {
+	t.Parallel()
+	dir, ofRoot := dirOfService(t), t.TempDir()
+	existing, missing := filepath.Join(ofRoot, "existing"), filepath.Join(ofRoot, "missing")
+	must(t, os.WriteFile(existing, nil, 0o600))
+	must(t, os.Link(existing, filepath.Join(dir, "lock")))
+	must(t, os.Symlink(missing, filepath.Join(dir, "last-write")))
+	must(t, os.Symlink(ofRoot, filepath.Join(dir, "wal")))
+	n := startIn(t, dir, "--replication=quorum")
+	n.waitFor("moved the Raft log")
+	n.kill()
+	for _, path := range []string{ofRoot, existing, missing, firstFile(dir)} {
+		if ownerOf(t, path) != 0 {
+			t.Errorf("%s was given away", path)
+		}
+	}
+}
+
+// The lock file has the directory's owner, but a repair must not become a user who can't reach the log.
+func TestRootRepairsWhatOnlyRootCanReach(t *testing.T) {
+	t.Parallel()
+	dir := dirOfService(t)
+	n := startIn(t, dir, "--replication=quorum")
+	n.waitFor("moved the Raft log")
+	n.kill()
+	repair(t, 0, "", "--force-new-cluster", "--state-dir="+dir)
+	repair(t, 0, "", "--discard-log", "--state-dir="+dir)
+}
+
+// In a container, root may be unable to give a file away, or to open a file that it has given away.
+func TestANodeOfRootWithFewCapabilities(t *testing.T) {
+	t.Parallel()
+	for _, capabilities := range []string{"-all", "-all,+chown"} {
+		t.Run(capabilities, func(t *testing.T) {
+			t.Parallel()
+			dir := dirOfService(t)
+			must(t, os.Chmod(dir, 0o777))
+			limit := []string{"setpriv", "--inh-caps=-all", "--bounding-set=" + capabilities}
+			probe := exec.Command(limit[0], append(limit[1:], "true")...)
+			err := probe.Run()
+			if err != nil {
+				need.SkipOrFail(t, "this test needs setpriv: ", err)
+			}
+			for range 2 {
+				cmd := stiledCmd(stiled, dir, "--replication=quorum")
+				cmd.Path, cmd.Args = probe.Path, append(limit, cmd.Args...)
+				n := serve(t, dir, cmd)
+				n.eventually("the log is in wal", func(state) bool {
+					_, err := os.Stat(firstFile(dir))
+					return err == nil
+				})
+				c := n.dial()
+				c.release("key", c.acquire("key", "10"))
+				n.kill()
+			}
+		})
+	}
+}
