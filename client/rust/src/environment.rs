@@ -98,7 +98,9 @@ impl Environment {
         let is_on = match self.text("STILE_TLS")?.map(str::to_ascii_lowercase).as_deref() {
             Some("true" | "1" | "yes" | "on") => true,
             Some("false" | "0" | "no" | "off") | None => false,
-            Some(_) => return Err(invalid("STILE_TLS", "expected true, 1, yes, on, false, 0, no or off")),
+            Some(_) => {
+                return Err(invalid("STILE_TLS", "expected true, 1, yes, on, false, 0, no or off"));
+            }
         };
         let mut files = TLS_FILES.into_iter();
         Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))
@@ -119,7 +121,9 @@ impl Environment {
     pub fn tls_config(&self, asking: &str) -> Result<tokio_rustls::rustls::ClientConfig> {
         use tokio_rustls::rustls::crypto::CryptoProvider;
         use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-        use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+        use tokio_rustls::rustls::{ClientConfig, Error::InvalidCertificate, RootCertStore};
+
+        use crate::driver::tls::VERSION_3;
 
         let certificates = |name| {
             let Some(path) = self.file(name)? else { return Ok(None) };
@@ -152,8 +156,14 @@ impl Environment {
                 let key = PrivateKeyDer::from_pem_file(key).map_err(|_| {
                     invalid("STILE_TLS_KEY", "expected a PEM file with an unencrypted private key")
                 })?;
-                config.with_client_auth_cert(chain, key).map_err(|error| {
-                    invalid("STILE_TLS_KEY", format!("expected the key of STILE_TLS_CERT: {error}"))
+                config.with_client_auth_cert(chain, key).map_err(|error| match error {
+                    InvalidCertificate(_) => {
+                        invalid("STILE_TLS_CERT", format!("{VERSION_3}: {error}"))
+                    }
+                    _ => invalid(
+                        "STILE_TLS_KEY",
+                        format!("expected the key of STILE_TLS_CERT: {error}"),
+                    ),
                 })
             }
             _ => Err(Error::invalid(

@@ -176,10 +176,9 @@ impl Tcp {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
             let name = address.host.try_into().map_err(io::Error::other)?;
-            let failed = |error| io::Error::other(format!("TLS handshake failed: {error}"));
             let tls = tls.connector();
             let handshake = on_other_thread(async move { tls.connect(name, stream).await });
-            return Ok(Box::new(handshake.await.map_err(failed)?));
+            return Ok(Box::new(handshake.await.map_err(|error| super::tls::explain(&error))?));
         }
         Ok(Box::new(stream))
     }

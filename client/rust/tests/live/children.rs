@@ -87,6 +87,13 @@ fn exit_straight_after_a_block_leaves_the_key_free() {
     }
 }
 
+#[track_caller]
+fn fails(command: &mut Command, expected: &str) {
+    let output = command.output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!output.status.success() && text.contains(expected), "{text}");
+}
+
 #[test]
 fn variables_configure_tls_and_code_wins() {
     let node = secure_node();
@@ -95,14 +102,34 @@ fn variables_configure_tls_and_code_wins() {
     run(&mut with("FORM=code STILE_SECRET_FILE=missing STILE_NAME= STILE_RETRY_FOR=soon"));
     run(with("STILE_TLS=true SSL_CERT_FILE=ca.pem").env_remove("STILE_TLS_CA"));
     run(&mut program_for(&Node::start(), "STILE_TLS=off"));
-    let fails = |command: &mut Command, expected: &str| {
-        let output = command.output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(!output.status.success() && text.contains(expected), "{text}");
-    };
     fails(&mut with("STILE_TLS_CA=secret"), "STILE_TLS_CA: expected a PEM file");
     fails(&mut with("STILE_TLS_KEY=app.pem"), "STILE_TLS_KEY: expected a PEM file");
     fails(&mut with("STILE_TLS_KEY=node.key"), "STILE_TLS_KEY: expected the key of STILE_TLS_CERT");
     fails(with("").env_remove("STILE_TLS_KEY"), "go together");
     fails(&mut with("STILE_TLS_CA=app.pem STILE_RETRY_FOR=3s"), "TLS handshake failed");
+}
+
+/// OpenSSL 3.2 and later write version 3 by default.
+const VERSION_1: &str = "\
+-----BEGIN CERTIFICATE-----
+MIHUMIGHAhRktgqkoGLjpN5Myt5T8+sbH7iT7zAFBgMrZXAwDTELMAkGA1UEAwwC
+djEwHhcNMjcwMTAyMTExNjE3WhcNMjcwMjAxMTExNjE3WjANMQswCQYDVQQDDAJ2
+MTAqMAUGAytlcAMhAA+65DUQ16sF8tiYwJkwpYeUM27564VFvnLLrQtANNvNMAUG
+AytlcANBAPdE2z2WjhJTy40CJnVfHL5EK9QyWAjB8/AGG7TW3I3tQS6dJXNjldOA
+8qBjkyf3C/0x3HtROGTjm7zy2OgljAY=
+-----END CERTIFICATE-----
+";
+
+#[test]
+fn errors_name_the_cure_for_the_default_certificates_of_openssl() {
+    let dir = Dir::new();
+    let self_signed = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key \
+                       -out cert -subj /CN=node -addext subjectAltName=IP:127.0.0.1";
+    run(&mut dir.command("openssl", self_signed));
+    fs::write(dir.0.join("old"), VERSION_1).unwrap();
+    let node = Node::start_in(dir, "--tls-cert ./cert --tls-key ./key");
+    let with = |variables| program_for(&node, &format!("STILE_TLS_CA=cert {variables}"));
+    fails(&mut with("STILE_RETRY_FOR=3s"), "issue it again with basicConstraints=CA:FALSE");
+    let version = "STILE_TLS_CERT: expected a certificate of X.509 version 3";
+    fails(&mut with("STILE_TLS_CERT=old STILE_TLS_KEY=key"), version);
 }
