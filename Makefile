@@ -66,7 +66,7 @@ MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 # The modules that a release has (docs/internals/releasing.md).
 RELEASED   := protocol features client client/stilecron server conformance tools
 GORELEASER_BIN ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
-GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) STILE_COUNT=$(shell git rev-list --count HEAD) $(GORELEASER_BIN)
+GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) STILE_COUNT=$(shell $(GIT) rev-list --count HEAD) $(GORELEASER_BIN)
 PACK        = $(GO) run ./server/deploy/cmd/stile-pack
 PACKAGES   ?= bin/packages
 IMAGE      ?= stile
@@ -102,9 +102,17 @@ PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $
 # The flags to make $(1) targets at a time, and print the output of each in one piece. The make of macOS can't.
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
+# Go stops in a clone that belongs to another user, because git refuses it. LDFLAGS has the commit instead.
+# Whoever runs this file trusts the clone.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false
+GIT := git -c safe.directory='$(CURDIR)'
+
+# No test and no demo may take the variables of a real installation for its own.
+unexport $(filter-out STILE_TEST_LOG,$(filter STILE_%,$(.VARIABLES)))
+
 # Without -trimpath, Go compiles everything again in each new directory. Without data for debuggers, it links faster.
 test test-alloc test-stile test-all test-slow test-alone test-together test-machinery test-seeds test-faults faults race verify \
-	conformance clients demo $(CLIENTS:%=certify-%): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -ldflags=-w
+	conformance clients demo $(CLIENTS:%=certify-%): export GOFLAGS := $(GOFLAGS) -trimpath -ldflags=-w
 
 # As in a release: with glibc, the threads that stile reserves need 2 GiB of virtual memory. The other targets share
 # the compiled packages with the build, so they have the same setting. Only the race detector needs cgo.
@@ -115,9 +123,9 @@ race: export CGO_ENABLED = 1
 build test test-machinery verify lint api installs: export GOGC = 400
 
 # What --version says. A checkout without git builds too.
-COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
-BUILT   := $(shell TZ=UTC git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd HEAD 2>/dev/null)
-EPOCH   := $(shell git log -1 --format=%ct HEAD 2>/dev/null)
+COMMIT  := $(shell $(GIT) rev-parse --short=12 HEAD 2>/dev/null)
+BUILT   := $(shell TZ=UTC $(GIT) log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd HEAD 2>/dev/null)
+EPOCH   := $(shell $(GIT) log -1 --format=%ct HEAD 2>/dev/null)
 INFO    := github.com/stile-lock/stile/server/buildinfo
 CLI     := github.com/stile-lock/stile/tools/cmd/stile/cli
 LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION),-X $(INFO).version=$(VERSION)) \

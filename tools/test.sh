@@ -8,6 +8,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# The shell of a user may have the variables of a real installation.
+for name in ${!STILE_*}; do
+  [ "$name" = STILE_TEST_LOG ] || unset "$name"
+done
+
 # The tier together has the packages that start programs, wait in real time, or need more than Go.
 # The longest is first, or it would run on alone. Its last tests start many programs, so the last
 # packages are those that depend least on time.

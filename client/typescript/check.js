@@ -19,6 +19,10 @@ function run(command, cwd = import.meta.dirname) {
 if (!process.env.STILED) {
 	throw new Error("STILED is not set: it must be the path of stiled, which `make build` builds as bin/stiled");
 }
+// The shell of a user may have the variables of a real installation.
+for (const name of Object.keys(process.env).filter((name) => name.startsWith("STILE_"))) {
+	delete process.env[name];
+}
 const stiled = resolve(process.env.STILED);
 process.env.STILED = stiled; // the tests may run elsewhere
 for (const file of ["package-lock.json", "test/runners/package-lock.json"]) {

@@ -55,7 +55,7 @@ func readDependabot(t *testing.T) map[watchedDirectory]bool {
 
 func TestDependabotWatchesEveryManifest(t *testing.T) {
 	needed := map[watchedDirectory]bool{{"github-actions", "/"}: true}
-	args := []string{"-C", "../..", "ls-files", "--cached", "--others", "--exclude-standard", "--", ":(exclude,glob)**/testdata/**"}
+	args := []string{"-C", "../..", "ls-files", "--", ":(exclude,glob)**/testdata/**"}
 	for name := range ecosystems {
 		args = append(args, ":(glob)**/"+name)
 	}

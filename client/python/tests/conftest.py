@@ -11,6 +11,10 @@ if TYPE_CHECKING:
 
 pytest_plugins = ["stile_lock.testing"]
 
+# The shell of a user may have the variables of a real installation.
+for variable in [name for name in os.environ if name.startswith("STILE_")]:
+    del os.environ[variable]
+
 built = Path(__file__).parents[3] / "bin" / "stiled"
 if built.exists():
     os.environ.setdefault("STILED", str(built))

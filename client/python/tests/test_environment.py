@@ -20,12 +20,6 @@ from stile_lock._machine.address import parse_addresses
 from stile_lock.testing import Server
 
 
-@pytest.fixture(autouse=True)
-def _no_variables(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in [name for name in os.environ if name.startswith("STILE_")]:
-        monkeypatch.delenv(name)
-
-
 def test_a_host_without_a_port() -> None:
     texts = [address.text for address in parse_addresses("lock1, 10.0.0.1,[::1],fe80::1,lock2:7,[::1]:7")]
     assert texts == ["lock1:5625", "10.0.0.1:5625", "[::1]:5625", "[fe80::1]:5625", "lock2:7", "[::1]:7"]

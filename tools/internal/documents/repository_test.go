@@ -26,7 +26,9 @@ func TestMain(m *testing.M) {
 
 func git(t *testing.T, args ...string) string {
 	t.Helper()
-	text, err := exec.CommandContext(t.Context(), "git", args...).Output()
+	// The clone may belong to another user, whose tests this user runs anyway.
+	trust := []string{"-c", "safe.directory=*"}
+	text, err := exec.CommandContext(t.Context(), "git", append(trust, args...)...).Output()
 	if err != nil {
 		need.SkipOrFail(t, "git ", args[0], ": ", err, ". This test needs a clone with its whole history: git fetch --unshallow")
 	}
@@ -42,10 +44,11 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// sources returns the text of each file that matches one of git's patterns, by its path.
+// sources returns the text of each tracked file that matches one of git's patterns, by its path.
+// Other files may be the user's own, such as those of a virtual environment.
 func sources(t *testing.T, patterns ...string) map[string]string {
 	t.Helper()
-	paths := git(t, append([]string{"ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, patterns...)...)
+	paths := git(t, append([]string{"ls-files", "-z", "--"}, patterns...)...)
 	texts := make(map[string]string)
 	for path := range strings.SplitSeq(strings.TrimSuffix(paths, "\x00"), "\x00") {
 		text, err := os.ReadFile(path)

@@ -29,6 +29,12 @@ impl Dir {
     pub fn command(&self, program: impl AsRef<Path>, args: &str) -> Command {
         let mut command = Command::new(program.as_ref());
         command.args(args.split_whitespace()).current_dir(&self.0);
+        // The shell of a user may have the variables of a real installation.
+        for (name, _) in env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"STILE_") {
+                command.env_remove(name);
+            }
+        }
         command
     }
 }
