@@ -2,8 +2,8 @@
 # Makes all modules require the module protocol at the last commit that changed its code.
 # Then `go get` of the client and `go install` of stiled work without a tag (docs/internals/releasing.md).
 # With -features it pins the module features instead, for `go get` of the conformance suite.
-# With -check it changes nothing, and fails if the required version of protocol or features has other code.
 # With -client it pins the module client instead, for `go install` of stile.
+# With -check it changes nothing, and fails if the required version of one of the three has other code.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -43,6 +43,7 @@ case ${1-} in
 -check)
   check protocol client/go.mod tools/pin-protocol.sh
   check features conformance/go.mod 'tools/pin-protocol.sh -features'
+  check client tools/go.mod 'tools/pin-protocol.sh -client'
   exit
   ;;
 -client | -features) choose "${1#-}" ;;
