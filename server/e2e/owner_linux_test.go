@@ -32,6 +32,18 @@ func ownerOf(t *testing.T, path string) uint32 {
 	return info.Sys().(*syscall.Stat_t).Uid
 }
 
+func wantFilesOfService(t *testing.T, dir string) {
+	t.Helper()
+	must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		must(t, err)
+		owner := ownerOf(t, path)
+		if owner != serviceUser {
+			t.Errorf("%s belongs to user %d", path, owner)
+		}
+		return nil
+	}))
+}
+
 func TestANodeOfRootKeepsTheOwnerOfTheStateDirectory(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -51,14 +63,7 @@ func TestANodeOfRootKeepsTheOwnerOfTheStateDirectory(t *testing.T) {
 			n.dial().acquire("key", "10")
 			n.kill()
 			for _, dir := range dirs {
-				must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-					must(t, err)
-					owner := ownerOf(t, path)
-					if owner != serviceUser {
-						t.Errorf("%s belongs to user %d", path, owner)
-					}
-					return nil
-				}))
+				wantFilesOfService(t, dir)
 			}
 		})
 	}
@@ -91,6 +96,7 @@ func TestRootRepairsWhatOnlyRootCanReach(t *testing.T) {
 	n.kill()
 	repair(t, 0, "", "--force-new-cluster", "--state-dir="+dir)
 	repair(t, 0, "", "--discard-log", "--state-dir="+dir)
+	wantFilesOfService(t, dir)
 }
 
 // In a container, root may be unable to give a file away, or to open a file that it has given away.

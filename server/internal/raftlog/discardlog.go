@@ -2,7 +2,9 @@ package raftlog
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,7 +60,7 @@ func setAside(dir, suffix string) (aside string, err error) {
 	if len(names) == 0 {
 		return "", nil
 	}
-	aside, err = os.MkdirTemp(dir, discarded)
+	aside, err = makeAside(dir)
 	if err != nil {
 		return "", err
 	}
@@ -71,6 +73,12 @@ func setAside(dir, suffix string) (aside string, err error) {
 	return aside, disk.SyncDir(dir)
 }
 
+// makeAside creates a directory for a discarded log below dir.
+func makeAside(dir string) (string, error) {
+	aside := filepath.Join(dir, fmt.Sprint(discarded, rand.Uint64()))
+	return aside, disk.MakeSubdir(aside)
+}
+
 // markDiscarded keeps a directory of the log from being empty (see Existed). It syncs the directory,
 // or a power cut could bring back the signpost.
 func markDiscarded(dir string) error {
@@ -79,7 +87,7 @@ func markDiscarded(dir string) error {
 		return nil // it is missing, or somebody else's
 	}
 	if len(entries) == 0 {
-		_, err := os.MkdirTemp(dir, discarded)
+		_, err := makeAside(dir)
 		if err != nil {
 			return err
 		}
