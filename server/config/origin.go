@@ -101,6 +101,10 @@ func (s *sources) environment(app *kong.Application) (counts, warnings []string)
 			warnings = append(warnings, fmt.Sprintf("%s=%s in the environment overrides %s: %s (%s, line %d)", env, value, flag.Name, yamlValue(&node), s.file.name, s.file.lines[flag.Name]))
 		}
 	}
+	// An environment that gives the node its own address was made for that node, as in a container of compose.yaml.
+	if slices.Contains(counts, variableOf("advertise")) {
+		return counts, warnings
+	}
 	for _, env := range ofClients {
 		if _, ok := os.LookupEnv(env); ok && len(shared) > 0 {
 			warnings = append(warnings, fmt.Sprintf("this node uses %s from the environment, which also has %s, a variable of clients: if they are meant for a client, unset them or override them with flags", strings.Join(shared, ", "), env))

@@ -172,6 +172,11 @@ func TestCompose(t *testing.T) {
 		if got := c.PeerList[i].Addr; got != name+":5625" {
 			t.Errorf("%s is known as %s", name, got)
 		}
+		// Without TLS, stile sends a secret only to an address that it was given, and the admin secret only after "http://".
+		admins := strings.NewReplacer("stile", "http://stile", ":5625", ":5626").Replace(env["STILE_PEERS"])
+		if env["STILE_ADDRS"] != env["STILE_PEERS"] || env["STILE_ADMIN_ADDRS"] != admins {
+			t.Errorf("stile in %s does not know all nodes: %q and %q", name, env["STILE_ADDRS"], env["STILE_ADMIN_ADDRS"])
+		}
 		if len(service.Volumes) != 1 || service.Volumes[0].Target != c.StateDir {
 			t.Errorf("%s: nothing keeps its state: %+v", name, service.Volumes)
 		} else {

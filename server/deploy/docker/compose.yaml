@@ -35,6 +35,9 @@ x-environment: &environment
   STILE_CLUSTER_SECRET_FILE: /run/secrets/cluster
   STILE_ADMIN: 0.0.0.0:5626
   STILE_ADMIN_SECRET_FILE: /run/secrets/admin
+  # With these variables, the command stile needs no flags in `docker compose exec`.
+  STILE_ADDRS: stile1:5625,stile2:5625,stile3:5625
+  STILE_ADMIN_ADDRS: http://stile1:5626,http://stile2:5626,http://stile3:5626 # with TLS, write https
 
 services:
   stile1:
