@@ -95,8 +95,8 @@ nfpms:
     description: |-
       Lock server with fair queues, leases and fencing tokens
       Stile grants locks in order, ends them when their lease does, and gives
-      each grant a token that only rises. Small clusters fail over without a
-      quorum. This package has the node, its service, and the tools.
+      each grant a token that only rises. A cluster can replicate the locks
+      with Raft. This package has the node, its service, and the tools.
     mtime: "{{ .Env.STILE_BUILT }}"
     umask: 0o022
     contents:
@@ -182,8 +182,8 @@ nfpms:
     formats: [rpm]
     description: |-
       Stile grants locks in order, ends them when their lease does, and gives
-      each grant a token that only rises. Small clusters fail over without a
-      quorum. This package has the node, its service, and the tools.
+      each grant a token that only rises. A cluster can replicate the locks
+      with Raft. This package has the node, its service, and the tools.
     rpm:
       summary: Lock server with fair queues, leases and fencing tokens
       buildhost: stile
