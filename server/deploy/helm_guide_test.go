@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -95,6 +96,9 @@ func TestKubernetesGuideValues(t *testing.T) {
 		r := renderInstall(t, append(guide.install(t), "--values", filepath.Join(dir, "values.yaml")))
 		c := combination{t, r, block[1]}
 		c.checkNode()
+		memory := r.set.Spec.Template.Spec.Containers[0].Resources.Limits.Memory()
+		volume := r.set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests.Storage()
+		c.want("a volume of twice the memory limit", volume.Value() >= 2*memory.Value(), true)
 	}
 }
 
@@ -121,6 +125,7 @@ func TestKubernetesGuidePod(t *testing.T) {
 		}
 	}
 	c.want("the address", env["STILE_ADDRS"], forwarding)
+	c.want("the time for retries, which is the default of stile", env["STILE_RETRY_FOR"], "30s")
 	c.want("the mounted volume", app.VolumeMounts[0].Name, volume.Name)
 	c.want("the secret's file", env["STILE_SECRET_FILE"], path.Join(app.VolumeMounts[0].MountPath, "clients"))
 	mode := volume.Secret.DefaultMode
@@ -134,4 +139,30 @@ func TestKubernetesGuidePod(t *testing.T) {
 	} {
 		guide.find(t, "(?m)^"+regexp.QuoteMeta(command)+"$")
 	}
+}
+
+// The candidates connect as the application's pod does, and have no probe that a waiting candidate would fail.
+func TestKubernetesGuideDeployment(t *testing.T) {
+	guide := readKubernetesGuide(t)
+	var pod corev1.Pod
+	var deployment appsv1.Deployment
+	for kind, object := range map[string]any{"Pod": &pod, "Deployment": &deployment} {
+		manifest := guide.find(t, "(?s)```yaml\n(apiVersion: \\S+\nkind: "+kind+"\n.*?)```")[0][1]
+		err := yaml.UnmarshalStrict([]byte(manifest), object)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := combination{T: t}
+	spec := deployment.Spec.Template.Spec
+	candidate, app := spec.Containers[0], pod.Spec.Containers[0]
+	c.want("the namespace", deployment.Namespace, pod.Namespace)
+	c.want("the image", candidate.Image, app.Image)
+	c.want("the pod's volumes", reflect.DeepEqual(spec.Volumes, pod.Spec.Volumes), true)
+	c.want("the pod's mounts", reflect.DeepEqual(candidate.VolumeMounts, app.VolumeMounts), true)
+	for _, variable := range app.Env {
+		needed := variable.Name != "STILE_RETRY_FOR" // stile lead never gives up
+		c.want(variable.Name, slices.Contains(candidate.Env, variable), needed)
+	}
+	c.want("no probe", candidate.ReadinessProbe == nil && candidate.LivenessProbe == nil && candidate.StartupProbe == nil, true)
 }
