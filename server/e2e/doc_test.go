@@ -17,6 +17,8 @@
 //   - room_test.go: limits on locks, waiters and memory
 //   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data
 //   - volume_linux_test.go: a log on a volume of its own
+//   - owner_linux_test.go: who owns the files of a node that runs as root
+//   - statedir_test.go: the list of a node's files in docs/configuration.md
 //   - addressspace_linux_test.go: a node under ulimit -v
 //   - proxytimeout_test.go: a PROXY header that comes late
 //   - admin_test.go, check_test.go, proxy_test.go: the admin port and its probes
