@@ -52,7 +52,8 @@ export function periodAt(period: Every, now: number): Period {
 	return { until, horizon, leaseMs: Math.min(until - now, length) };
 }
 
-const FOR_A_SCHEDULE = 'For a schedule, use the longest period that fits between two starts, such as "hour" for a job every 6 hours';
+const FOR_A_SCHEDULE =
+	'For a schedule, use the longest period that fits between two starts, such as "hour" for a job every 6 hours';
 
 /** Returns the length of a period below a day. */
 export function parseMinutes(every: string): number {
