@@ -6,7 +6,6 @@ import { guarded } from "./driver/hook.js";
 import { whyNoLifelines } from "./driver/lifeline.js";
 import { defaultLog, logSafely } from "./driver/log.js";
 import { checkSecret, isFileUrl } from "./driver/secret.js";
-import { checkStack, emptyStack } from "./driver/stack.js";
 import { type Environment, misspeltWarnings, readEnvironment } from "./environment.js";
 import {
 	ClosedError,
@@ -30,10 +29,11 @@ import { Delivery } from "./machine/delivery.js";
 import { CONNECT_TIMEOUT } from "./machine/endpoint.js";
 import { Grant } from "./machine/grant.js";
 import { LEASE_DECIDES } from "./machine/lifeline.js";
+import type { Machine } from "./machine/machine.js";
 import { Query } from "./machine/query.js";
 import { Resume } from "./machine/resume.js";
 import { awaitsValues, RETRY_FOR, type Search } from "./machine/route.js";
-import { retryAfterReleases } from "./machine/second-try.js";
+import { type FastRelease, retryAfterReleases } from "./machine/second-try.js";
 import type { Terms } from "./machine/settings.js";
 import { Tries } from "./machine/several.js";
 import * as wire from "./machine/wire.js";
@@ -145,9 +145,9 @@ interface Purpose {
 	partOf?: Wait;
 	/** The call's place among the calls for the key, if it has one already. */
 	number?: number | undefined;
-	/** Whether the call has waited for an empty stack already. After a second wait, later calls would pass it. */
-	beginsNow?: boolean;
 }
+
+const gaveUp = (): ClosedError => new ClosedError("the caller gave up");
 
 async function unlessBusy(acquiring: Promise<Lock>): Promise<Lock | null> {
 	try {
@@ -271,16 +271,17 @@ export class Client implements AsyncDisposable {
 		wait: number,
 		{ leaseMs, share, value, maxHoldMs }: Terms,
 		{ signal, renew = true }: AcquireOptions,
-		{ leads = false, awaitsNode = false, isInternal = false, isForBlock = false, partOf, number, beginsNow = false }: Purpose,
+		{ leads = false, awaitsNode = false, isInternal = false, isForBlock = false, partOf, number }: Purpose,
 	): Promise<Lock> {
 		const { machine } = this.#driver;
-		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
+		let releases: FastRelease[] | undefined;
 		const toLock = ({ grant }: Acquire) =>
 			new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads, maxHoldMs, isForBlock);
 		let call: Acquire | undefined;
 		const taking = this.#call(
 			signal,
 			(notify) => {
+				releases = machine.fastReleases.of(bytes);
 				call = new Acquire(machine, bytes, wait, leaseMs, notify, share, value);
 				call.number = number ?? call.number;
 				call.partOf = partOf;
@@ -289,10 +290,9 @@ export class Client implements AsyncDisposable {
 				return call;
 			},
 			toLock,
-			beginsNow,
 		);
-		if (!releases) {
-			return taking;
+		if (wait === 0) {
+			return taking; // without a limit there is no timeout
 		}
 		const makeTry = (notify: Notify) => {
 			const again = new Acquire(machine, bytes, wire.NO_QUEUE, leaseMs, notify, share, value);
@@ -300,23 +300,19 @@ export class Client implements AsyncDisposable {
 			return again;
 		};
 		const tryOnce = () => this.#call(signal, makeTry, toLock);
-		return taking.catch((error) =>
-			ended<Lock>(this.#driver, (resolve, reject) => {
-				retryAfterReleases({ error, conn: call?.askedOn, cancel: call?.cancel, releases }, signal, tryOnce).then(
-					resolve,
-					reject,
-				);
-			}),
-		);
+		return taking.catch((error) => {
+			if (!releases) {
+				throw error;
+			}
+			const failure = { error, conn: call?.askedOn, cancel: call?.cancel, releases };
+			return ended<Lock>(this.#driver, (resolve, reject) => {
+				retryAfterReleases(failure, signal, tryOnce).then(resolve, reject);
+			});
+		});
 	}
 
 	/** Runs a call until it ends or the signal is aborted. `take` runs as soon as it has succeeded. */
-	#call<S extends Search, T>(
-		signal: AbortSignal | undefined,
-		make: (notify: Notify) => S,
-		take: (call: S) => T,
-		beginsNow = false,
-	): Promise<T> {
+	#call<S extends Search, T>(signal: AbortSignal | undefined, make: (notify: Notify) => S, take: (call: S) => T): Promise<T> {
 		signal?.throwIfAborted();
 		return ended(this.#driver, (resolve, reject) => {
 			let call: S | undefined; // it stays undefined if the stack overflows here
@@ -328,14 +324,16 @@ export class Client implements AsyncDisposable {
 					resolve(take(call as S));
 				}
 			};
-			const unlisten = onAbort(signal, () =>
-				this.#driver.actSoon((_, now) => call?.giveUp(new ClosedError("the caller gave up"), now)),
-			);
-			this.#driver[beginsNow ? "act" : "actSoon"]((machine, now) => {
+			const unlisten = onAbort(signal, () => this.#actSoon((_, now) => call?.giveUp(gaveUp(), now)));
+			this.#actSoon((machine, now) => {
 				call = make(notify);
 				machine.begin(call, now);
 			});
 		});
+	}
+
+	#actSoon(what: (machine: Machine, now: number) => void): void {
+		this.#driver.postpone(() => this.#driver.act(what));
 	}
 
 	/**
@@ -398,7 +396,7 @@ export class Client implements AsyncDisposable {
 		const began = monotonic();
 		const ends = began + toMs(waitMs ?? 0, "waitMs");
 		const terms = toTerms(options, this.#maxHoldMs);
-		await emptyStack;
+		this.#driver.enter();
 		const whole: Wait = { waitsSince: began, done: false };
 		const sorted = [...byBytes.keys()].sort();
 		const all = new LockSet();
@@ -407,7 +405,7 @@ export class Client implements AsyncDisposable {
 			onAbort(source, () => stop.abort(source?.reason)),
 		);
 		const tries = sorted.length > 1 ? new Tries(this.#driver.machine, sorted, terms) : undefined;
-		const yieldTurn = () => this.#driver.actSoon((_, now) => tries?.yieldTurn(now));
+		const yieldTurn = () => this.#actSoon((_, now) => tries?.yieldTurn(now));
 		let givenBack: Promise<void> | undefined;
 		try {
 			signal?.throwIfAborted();
@@ -448,8 +446,7 @@ export class Client implements AsyncDisposable {
 				if (waitMs && left === 0) {
 					throw new NotGrantedError(`acquire of "${key}": the wait had ended before its turn`, false, true);
 				}
-				const purpose = { partOf: whole, number, beginsNow: true };
-				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, purpose);
+				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, { partOf: whole, number });
 				refusal = number = undefined;
 				yieldTurn();
 				all.add(await taking);
@@ -510,6 +507,7 @@ export class Client implements AsyncDisposable {
 		const [bytes, leaseMs, digits] = [toKey(key), toLease(options.leaseMs), toToken(token)];
 		const { signal, shared = false, renew = true } = options;
 		signal?.throwIfAborted();
+		this.#driver.enter();
 		const lock = await ended<Lock>(this.#driver, (resolve, reject) => {
 			const call = new Resume(this.#driver, bytes, digits, leaseMs, (result) => {
 				unlisten();
@@ -519,10 +517,8 @@ export class Client implements AsyncDisposable {
 					reject(signal?.aborted ? signal.reason : result);
 				}
 			});
-			const unlisten = onAbort(signal, () =>
-				this.#driver.actSoon((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
-			);
-			this.#driver.actSoon((_, now) => call.start(now));
+			const unlisten = onAbort(signal, () => this.#actSoon((_, now) => call.giveUp(gaveUp(), now)));
+			this.#driver.act((_, now) => call.start(now));
 		});
 		if (this.#emit) {
 			lock.observe(this.#emit);
@@ -541,7 +537,7 @@ export class Client implements AsyncDisposable {
 	 */
 	async release(key: string, token: bigint | string): Promise<void> {
 		const [bytes, digits] = [toKey(key), toToken(token)];
-		checkStack(); // the holder is told before this call returns
+		this.#driver.enter();
 		const isLate = this.#driver.machine.closed;
 		const driver = this.#driver.forRelease();
 		try {
@@ -738,6 +734,7 @@ export class Client implements AsyncDisposable {
 		// A mistake must show even if the work is skipped.
 		toTerms(options);
 		checkWork(work);
+		this.#driver.enter();
 		const whole: Wait = { waitsSince: monotonic(), done: false };
 		const host = {
 			name: this.#name,
@@ -796,7 +793,7 @@ export class Client implements AsyncDisposable {
 	 * In a leader's own work, don't await the call. It would wait the full 5 seconds for that work.
 	 */
 	async close(): Promise<void> {
-		await emptyStack;
+		this.#driver.enter();
 		this.#closing.abort(new ClosedError("the client was closed"));
 		if (this.#terms.size > 0) {
 			await within(RESIGN_WITHIN, Promise.allSettled(this.#terms));

@@ -3,7 +3,6 @@
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
-import { checkStack, emptyStack } from "./driver/stack.js";
 import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { isError } from "./foreign.js";
@@ -63,6 +62,8 @@ export class Lock implements AsyncDisposable {
 	readonly #loss: Loss;
 	#released: Promise<void> | undefined;
 	#wasLostAtRelease = false;
+	/** Whether a release is postponed, so that the grant doesn't know of it yet. */
+	#isEnding = false;
 
 	/** @internal */
 	constructor(
@@ -125,12 +126,7 @@ export class Lock implements AsyncDisposable {
 
 	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
-		return this.#released ? 0 : this.#leftMs;
-	}
-
-	/** The machine's count, which goes on until a release has reached the machine. */
-	get #leftMs(): number {
-		return this.#grant.held ? Math.max(0, this.#grant.heldUntil - monotonic()) : 0;
+		return this.#grant.held && !this.#isEnding ? Math.max(0, this.#grant.heldUntil - monotonic()) : 0;
 	}
 
 	/**
@@ -140,6 +136,7 @@ export class Lock implements AsyncDisposable {
 	 */
 	async keep(leaseMs?: number): Promise<void> {
 		const ms = toLease(leaseMs);
+		this.#driver.enter();
 		const grant = this.#grant;
 		if (!(grant instanceof ResumedGrant && this.held)) {
 			return await this.#keep(grant, ms);
@@ -154,7 +151,7 @@ export class Lock implements AsyncDisposable {
 	#keep(grant: Grant, leaseMs: number): Promise<void> {
 		return ended<void>(this.#driver, (resolve, reject) => {
 			const keep = new Keep(grant, leaseMs, (error) => (error ? reject(error) : resolve()));
-			this.#driver.actSoon((_, now) => grant.keep(keep, now));
+			this.#driver.act((_, now) => grant.keep(keep, now));
 		});
 	}
 
@@ -211,7 +208,7 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock is not held
 	 */
 	detach(): { key: string; token: string } {
-		checkStack();
+		this.#driver.enter();
 		if (this.#released || !this.#driver.act((_, now) => this.#grant.detach(now))) {
 			throw new LeaseLostError(`${this.#grant.name} is not held: ${this.#grant.why || "it was given up"}`);
 		}
@@ -231,12 +228,25 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
 	 */
 	release(): Promise<void> {
-		if (this.held && !(this.#grant instanceof ResumedGrant)) {
-			return this.#remember(emptyStack.then(() => this.#release(false)));
+		if (!this.held || this.#released) {
+			this.#driver.enter(); // after a loss the process may end, so that release can't wait
+			return this.#releaseOnce(false);
 		}
-		// The process may end after a loss, and the next acquire must know of a release that it can't follow (SPEC.md 13.24).
-		checkStack();
-		return this.#releaseOnce(false);
+		const released = this.#endSoon(() => this.#release(false));
+		// After a stack overflow nothing is postponed, and the caller may try again.
+		if (this.#isEnding) {
+			this.#released = released;
+			released.catch(() => {}); // no unhandled rejection if the caller does not wait
+		}
+		return released;
+	}
+
+	/** Postpones a caller's release until its stack is empty. */
+	#endSoon(end: () => Promise<void>): Promise<void> {
+		return new Promise((resolve) => {
+			this.#driver.postpone(() => resolve(end()));
+			this.#isEnding = true;
+		});
 	}
 
 	#untie(): void {
@@ -244,13 +254,11 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#releaseOnce(isFast: boolean): Promise<void> {
-		return this.#released ?? this.#remember(this.#release(isFast));
-	}
-
-	#remember(released: Promise<void>): Promise<void> {
-		this.#released = released;
-		released.catch(() => {}); // no unhandled rejection if the caller does not wait
-		return released;
+		if (!this.#released) {
+			this.#released = this.#release(isFast);
+			this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
+		}
+		return this.#released;
 	}
 
 	/**
@@ -303,7 +311,8 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#release(isFast: boolean): Promise<void> {
-		const held = this.#leftMs > 0;
+		this.#isEnding = false;
+		const { held } = this;
 		if (this.#grant.isReleasedByToken) {
 			this.#wasLostAtRelease = true;
 			// The loss is told when this input ends, and the error may end the process.
@@ -348,8 +357,7 @@ export class Lock implements AsyncDisposable {
 	 * error. To detect a lost lock, check `signal` or call `release`.
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
-		await emptyStack;
-		await this.#driver.within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
+		await this.#endSoon(() => this.#driver.within(RELEASE_WAIT, this.endBlock())).catch((error: unknown) => {
 			this.#driver.releaseFailed(error);
 		});
 	}

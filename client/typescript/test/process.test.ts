@@ -38,6 +38,15 @@ test("a call that waits keeps the process alive, and so does a release", async (
 	await locks.lock("door", () => {}, { waitMs: 10_000 });
 });
 
+test("a release that is not awaited leaves before an exit in the next tick", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address);
+	for (const end of ["lock.release(); process.nextTick(process.exit)", "locks.close(); lock.release(); process.exit()"]) {
+		await run(server.address, `const lock = await locks.acquire("door", { leaseMs: 600_000 }); setTimeout(() => { ${end} });`);
+		await locks.lock("door", () => {}, { waitMs: 10_000 });
+	}
+});
+
 test("close returns although the event loop stalls while the connections shut down", async () => {
 	await using server = await startTestServer();
 	const { stdout } = await run(

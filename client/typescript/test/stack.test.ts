@@ -39,6 +39,8 @@ async function atEachDepth(call: (depth: number) => unknown): Promise<number> {
 test("an overflow of the caller's stack fails only its call, and leaves no lock", async () => {
 	await using server = await startTestServer();
 	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	// Node prints an error for each rejection whose handling it can't compile.
+	await Promise.reject(new Error("compiled")).catch(() => {});
 	const other = await locks.acquire("other", LONG);
 	const keys = Array.from({ length: DEPTHS }, (_, depth) => String(depth));
 	const calls: Record<string, (key: string) => unknown> = {
@@ -72,7 +74,7 @@ test("an overflow of the caller's stack fails only its call, and leaves no lock"
 	assert.ok(other.held);
 });
 
-test("calls take effect in their order, although they begin later", async () => {
+test("a call that is not awaited takes effect before the next call", async () => {
 	await using server = await startTestServer();
 	const locks = connect(server.address, { connectTimeoutMs: 30_000 });
 	const lock = await locks.acquire("door");
@@ -86,9 +88,27 @@ test("calls take effect in their order, although they begin later", async () => 
 	await Promise.all([lock.release(), ...blocks]);
 	assert.deepEqual(order, ["first", "second", "third", "fourth"]);
 
-	const last = await locks.acquire("door");
+	const signal = AbortSignal.timeout(20_000);
+	const passed = await locks.acquire("passed");
+	const kept = passed.keep(LONG.leaseMs);
+	passed.detach();
+	await assert.rejects(kept, /detached/);
+	while (Number((await locks.holder("passed", { signal }))?.expiresInMs) < 60_000) {} // the keep is on its way
+
+	const resumed = await locks.resume("passed", passed.token);
+	const disposed = resumed[Symbol.asyncDispose]();
+	assert.equal(resumed.held, false);
+	await Promise.all([disposed, locks.lock("passed", () => {}, { waitMs: 30_000 })]);
+
+	await locks.lock("block", (lock) => void lock[Symbol.asyncDispose]());
+	const twice = await locks.acquire("twice");
+	await Promise.all([twice[Symbol.asyncDispose](), twice.release()]);
+
+	const [last, open] = await Promise.all([locks.acquire("door"), locks.acquire("open")]);
 	const released = last.release();
 	assert.equal(last.held, false);
-	await Promise.all([locks.close(), released]);
-	assert.equal(last.signal.aborted, false);
+	const closed = locks.close();
+	assert.deepEqual([last.signal.aborted, open.signal.aborted], [false, true]);
+	await Promise.all([closed, released]);
+	await assert.rejects(open.release(), /closed/);
 });

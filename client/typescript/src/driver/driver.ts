@@ -32,7 +32,7 @@ import { LifelineSocket } from "./lifeline.js";
 import { ClientLog, type Log } from "./log.js";
 import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
-import { emptyStack } from "./stack.js";
+import { checkStack } from "./stack.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
@@ -63,6 +63,8 @@ export class Driver {
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
+	/** The steps of callers that wait for the next flush. */
+	private readonly postponed: (() => void)[] = [];
 	/** Who waits for the next write of a connection. */
 	private writers = new Map<Conn, (() => void)[]>();
 	/** Keeps the process alive during calls. All other timers and sockets are unref'd. */
@@ -121,9 +123,34 @@ export class Driver {
 		}
 	}
 
-	/** Is `act` for a caller, whose stack may be nearly full. */
-	actSoon(what: (machine: Machine, now: number) => void): void {
-		void emptyStack.then(() => this.act(what));
+	/**
+	 * Runs a caller's step on an empty stack, because the caller's own stack may be nearly full. That happens just before the next
+	 * flush, so what the step sends leaves no later than it would otherwise.
+	 */
+	postpone(step: () => void): void {
+		if (this.postponed.length === 0) {
+			nextTick(() => this.endTurn());
+		}
+		this.postponed.push(step);
+	}
+
+	/** Begins a call that acts on the caller's stack. It throws unless there is space, and lets the earlier calls go first. */
+	enter(): void {
+		checkStack();
+		this.runPostponed();
+	}
+
+	private endTurn(): void {
+		this.runPostponed();
+		this.flush();
+	}
+
+	private runPostponed(): void {
+		while (this.postponed.length > 0) {
+			for (const step of this.postponed.splice(0)) {
+				step();
+			}
+		}
 	}
 
 	/** Runs a step that feeds no input. Its error stops the client, like one in `act`. */
@@ -289,7 +316,7 @@ export class Driver {
 		this.flushes = true;
 		const since = monotonic();
 		nextTick(() => {
-			this.flush();
+			this.endTurn();
 			if (monotonic() > since + BLOCKED) {
 				this.act((machine, now) => machine.wasBlocked(now));
 			}
