@@ -204,7 +204,8 @@ public final class Stile implements AutoCloseable {
   private <T> T await(Seeker<T> call) throws InterruptedException {
     try {
       return Futures.get(call.result());
-    } catch (InterruptedException e) {
+    } catch (InterruptedException | StackOverflowError e) {
+      // A virtual thread needs more stack to wait than the call has checked for.
       driver.abandon(call);
       throw e;
     }
@@ -214,10 +215,19 @@ public final class Stile implements AutoCloseable {
     Terms terms = options.terms(key);
     long start = startOfWait();
     try {
-      Grant grant = Futures.getUninterruptibly(driver.acquire(terms).result());
+      Grant grant = awaitUninterruptibly(driver.acquire(terms));
       return handOut(grant, key, terms.share(), true, start);
     } catch (RuntimeException e) {
       reportFailure(key, start, e);
+      throw e;
+    }
+  }
+
+  private Grant awaitUninterruptibly(Acquire call) {
+    try {
+      return Futures.getUninterruptibly(call.result());
+    } catch (StackOverflowError e) {
+      driver.abandon(call);
       throw e;
     }
   }
@@ -800,7 +810,7 @@ public final class Stile implements AutoCloseable {
         driver.tryAll(keys.stream().map(key -> options.renewedTerms(key, inBlock)).toList());
     try {
       return Futures.get(batch.result());
-    } catch (InterruptedException e) {
+    } catch (InterruptedException | StackOverflowError e) {
       driver.abandon(batch);
       throw e;
     }
@@ -826,7 +836,7 @@ public final class Stile implements AutoCloseable {
         throw driver.failure().chain(new LeaseLostException(lost.join(), false));
       }
       return call.result().join();
-    } catch (InterruptedException | LeaseLostException e) {
+    } catch (InterruptedException | LeaseLostException | StackOverflowError e) {
       driver.abandon(call);
       throw e;
     }

@@ -277,7 +277,7 @@ public final class Once {
     executor.accept(call::start);
     try {
       return host.await(call.result);
-    } catch (InterruptedException e) {
+    } catch (InterruptedException | StackOverflowError e) {
       executor.accept(call::abandon);
       throw e;
     }
