@@ -496,6 +496,10 @@ func controlCRows() map[string]row {
 			command: "sh -c 'timeout 0.1 true; trap : INT; sh work worker; exit 1'", where: []place{terminal, redirected}, caller: goesOn,
 			how: steps{running("worker"), pause(2500 * time.Millisecond), controlC}, gone: "worker", status: 130, last: steps{callerStops},
 		},
+		"Ctrl+C/another-group-just-after-a-timeout": {
+			command: "bash -c 'timeout 0.1 sleep 1; " + underTimeout + "'", where: []place{terminal, redirected},
+			how: steps{awaitedByParent("worker"), controlC}, gone: "worker", status: 130,
+		},
 		"Ctrl+C/not-by-timeout-with-another-status": {
 			command: "timeout --preserve-status -s INT 3 sh work worker", where: atAnyPrompt, caller: goesOn,
 			gone: "worker", last: steps{has("went-on", "130")},
