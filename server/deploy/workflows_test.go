@@ -85,7 +85,7 @@ func TestWorkflows(t *testing.T) {
 		}
 	}
 	var local []string
-	for _, m := range regexp.MustCompile(`(?m)^make (\S+)`).FindAllStringSubmatch(read(t, "../../.ci/run"), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(?:\.ci/lived-in )?make (\S+)`).FindAllStringSubmatch(read(t, "../../.ci/run"), -1) {
 		local = append(local, m[1])
 	}
 	slices.Sort(ci)
