@@ -15,7 +15,7 @@ var startedAsRoot = os.Geteuid() == 0
 func Create(path string, flag int, perm fs.FileMode) (*os.File, error) {
 	dir, owner := openDirOfAnotherUser(filepath.Dir(path))
 	if dir != nil {
-		defer dir.Close()
+		defer func() { _ = dir.Close() }()
 		// O_EXCL follows no link, so the directory's owner can't make root give away a file that exists.
 		f, err := dir.OpenFile(filepath.Base(path), flag|os.O_CREATE|os.O_EXCL, perm)
 		if err == nil {
@@ -45,7 +45,7 @@ func MakeSubdir(path string) error {
 	}
 	dir, owner := openDirOfAnotherUser(parent)
 	if dir != nil {
-		defer dir.Close()
+		defer func() { _ = dir.Close() }()
 		makeSubdirFor(owner, dir, filepath.Base(path))
 	}
 	return os.MkdirAll(path, 0o700)
@@ -61,7 +61,7 @@ func makeSubdirFor(owner fs.FileInfo, dir *os.Root, name string) {
 	if err != nil {
 		return
 	}
-	defer made.Close()
+	defer func() { _ = made.Close() }()
 	giveTo(owner, made)
 }
 
@@ -91,7 +91,7 @@ func OnlyRootCanUse(path string, subdirs ...string) bool {
 	if dir == nil {
 		return false
 	}
-	defer dir.Close()
+	defer func() { _ = dir.Close() }()
 	paths := []string{path}
 	for _, name := range subdirs {
 		paths = append(paths, filepath.Join(path, name))
