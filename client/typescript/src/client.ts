@@ -537,13 +537,22 @@ export class Client implements AsyncDisposable {
 	 */
 	async release(key: string, token: bigint | string): Promise<void> {
 		const [bytes, digits] = [toKey(key), toToken(token)];
-		this.#driver.enter();
 		const isLate = this.#driver.machine.closed;
+		// A holder in this client is told before the call returns.
+		const actsAtOnce = isLate || this.#driver.machine.heldGrant(bytes, digits) !== undefined;
+		if (actsAtOnce) {
+			this.#driver.enter();
+		}
 		const driver = this.#driver.forRelease();
 		try {
 			await ended<void>(driver, (resolve, reject) => {
 				const notify: Notify = (error) => (error ? reject(error) : resolve());
-				driver.act((machine, now) => machine.releaseByToken(bytes, digits, notify, now));
+				const send = () => driver.act((machine, now) => machine.releaseByToken(bytes, digits, notify, now));
+				if (actsAtOnce) {
+					send();
+				} else {
+					driver.postpone(send);
+				}
 			});
 		} finally {
 			if (driver !== this.#driver) {

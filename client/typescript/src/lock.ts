@@ -62,7 +62,7 @@ export class Lock implements AsyncDisposable {
 	readonly #loss: Loss;
 	#released: Promise<void> | undefined;
 	#wasLostAtRelease = false;
-	/** Whether a release is postponed, so that the grant doesn't know of it yet. */
+	/** Whether a release or a detach is postponed, so that the grant doesn't know of it yet. */
 	#isEnding = false;
 
 	/** @internal */
@@ -208,6 +208,21 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock is not held
 	 */
 	detach(): { key: string; token: string } {
+		const mayWrite = this.#driver.machine.lifelines !== undefined || this.#grant instanceof ResumedGrant;
+		if (mayWrite || !this.held || this.#released) {
+			this.#detachAtOnce();
+		} else {
+			this.#driver.postpone(() => this.#driver.act((_, now) => this.#grant.detach(now)));
+			// The caller may block until a renewal is due, or the lease has ended.
+			this.#grant.renews = false;
+			this.#grant.onLost = undefined;
+			this.#isEnding = true;
+			this.#released = Promise.resolve();
+		}
+		return { key: this.key, token: String(this.token) };
+	}
+
+	#detachAtOnce(): void {
 		this.#driver.enter();
 		if (this.#released || !this.#driver.act((_, now) => this.#grant.detach(now))) {
 			throw new LeaseLostError(`${this.#grant.name} is not held: ${this.#grant.why || "it was given up"}`);
@@ -217,7 +232,6 @@ export class Lock implements AsyncDisposable {
 		if (this.#grant instanceof ResumedGrant) {
 			this.#driver.flush(); // the process may exit before the next tick
 		}
-		return { key: this.key, token: String(this.token) };
 	}
 
 	/**

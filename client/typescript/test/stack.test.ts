@@ -112,3 +112,16 @@ test("a call that is not awaited takes effect before the next call", async () =>
 	await Promise.all([closed, released]);
 	await assert.rejects(open.release(), /closed/);
 });
+
+test("a lock is neither renewed nor lost if its caller blocks just after the detach", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { connectTimeoutMs: 30_000 });
+	const lock = await locks.acquire("door", { leaseMs: 3000 });
+	const short = await locks.acquire("short", { leaseMs: 1000 });
+	lock.detach();
+	short.detach();
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+	await locks.holder("door");
+	assert.ok(((await locks.holder("door"))?.expiresInMs ?? 0) < 2000);
+	assert.deepEqual([short.held, short.signal.aborted], [false, false]);
+});
