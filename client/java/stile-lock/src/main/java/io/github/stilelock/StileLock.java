@@ -250,6 +250,11 @@ public final class StileLock implements AutoCloseable {
   @Override
   public void close() {
     Stack.checkForRelease();
+    endBlock();
+  }
+
+  /** A block needs no further check of the stack, because its acquire has made that check. */
+  private void endBlock() {
     awaitClose(startRelease(true, driver::execute));
   }
 
@@ -396,7 +401,7 @@ public final class StileLock implements AutoCloseable {
   <T extends @Nullable Object, E extends Exception> T callAndClose(LockedCallable<T, E> work)
       throws E, InterruptedException {
     var interrupter = new Interrupter();
-    try (var end = new BlockEnd(this::close);
+    try (var end = new BlockEnd(this::endBlock);
         interrupter) {
       checkHeldBeforeWork();
       interruptAtLoss(interrupter);
