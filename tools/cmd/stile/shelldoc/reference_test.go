@@ -55,6 +55,7 @@ var guides = map[string]string{
 	"release":     scriptsGuide,
 	"holder":      "[See who is in the way](command-line.md#see-who-is-in-the-way)",
 	"key-of":      "[Keys](clients.md#keys)",
+	"check":       "[Check that locks work](command-line.md#check-that-locks-work)",
 	"status":      "[The status](monitoring.md#the-status)",
 	"keys":        "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
 	"history":     "[Who held it](accounts.md#who-held-it)",
