@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 )
@@ -70,6 +71,22 @@ func TestChartScrapesWithAnotherKey(t *testing.T) {
 		got := all[i].monitor.Spec.Endpoints[0].Authorization.Credentials
 		if got.Name != "stile" || got.Key != want {
 			t.Errorf("Prometheus reads %v, want the key %s", got, want)
+		}
+	}
+}
+
+// helm template leaves the notes out, so a copy of the chart includes them in a manifest.
+func TestChartNotesWarnOfTwoNodesInQuorumMode(t *testing.T) {
+	dir := t.TempDir()
+	err := os.CopyFS(dir, os.DirFS(chartDir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFiles(t, dir, map[string]string{"templates/notes.yaml": `notes: {{ include "stile/templates/NOTES.txt" . | toJson }}`})
+	for values, want := range map[string]bool{"replicas=2": true, "replicas=3": false, "replicas=2,mode=sync": false} {
+		notes := output(t, "helm", "template", "stile", dir, "--kube-version=1.30.0", "--show-only=templates/notes.yaml", "--set="+values)
+		if strings.Contains(notes, "two nodes in quorum mode have no failover") != want || !strings.Contains(notes, "-- stile check") {
+			t.Errorf("%s: %s", values, notes)
 		}
 	}
 }
