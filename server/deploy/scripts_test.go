@@ -146,3 +146,21 @@ func TestInstall(t *testing.T) {
 		t.Errorf("without the group it says %q", said)
 	}
 }
+
+// Nodes on all machines that run a job would each grant its lock.
+func TestInstallSaysThatJobsNeedNoNode(t *testing.T) {
+	text := read(t, "scripts/postinstall.sh")
+	_, lastWords, _ := strings.Cut(text, "\nno_node=")
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"systemctl": "#!/bin/sh\nexit 3\n"})
+	err := os.Chmod(filepath.Join(dir, "systemctl"), 0o700)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, systemd := range []string{dir, filepath.Join(dir, "none")} {
+		said := output(t, "env", "PATH="+dir, "root=", "/bin/sh", "-c", "no_node="+strings.ReplaceAll(lastWords, "/run/systemd/system", systemd))
+		if !strings.HasSuffix(strings.TrimSpace(said), "run: stile check") || !strings.Contains(said, "only runs jobs needs no node") {
+			t.Errorf("it says %q", said)
+		}
+	}
+}

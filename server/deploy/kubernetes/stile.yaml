@@ -15,6 +15,8 @@
 #
 #   stile-0.stile.NS.svc:5625,stile-1.stile.NS.svc:5625,stile-2.stile.NS.svc:5625
 #
+# Finally, run `stile check` in a client's container.
+#
 # A pod's IP address changes at each restart, so Java clients must not cache it: see
 # "Without Helm" in ../helm/stile/README.md.
 #

@@ -30,6 +30,7 @@ if [ "$1" = configure ] && [ ! -e "$settings" ] && [ ! -L "$settings" ]; then
 	fi
 fi
 
+no_node="stile: a machine that only runs jobs needs no node: set STILE_ADDRS to the addresses of the shared nodes, and run: stile check"
 if [ -n "$root" ]; then
 	:
 elif [ -d /run/systemd/system ]; then
@@ -40,7 +41,9 @@ elif [ -d /run/systemd/system ]; then
 		echo "stile: in a cluster, wait for each node before the next: timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'"
 	else
 		echo "stile: settings are in /etc/stile/stiled.yaml; to start: systemctl enable --now stiled"
+		echo "$no_node"
 	fi
 else
 	echo "stile: settings are in /etc/stile/stiled.yaml; no systemd runs here, so make the state directory (install -d -o stile -g stile -m 700 /var/lib/stile) and start this as the user stile: stiled --config /etc/stile/stiled.yaml"
+	echo "$no_node"
 fi
