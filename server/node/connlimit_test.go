@@ -2,8 +2,10 @@ package node
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -118,6 +120,24 @@ func TestRenewalsAndReleasesPassEveryLimitOfConnections(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRefusalAtALimitIsLoggedAtALimitedRate(t *testing.T) {
+	withTenants(t, func(w tenants) {
+		var log bytes.Buffer
+		w.n.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		for range 3 {
+			w.dial(1, "calm")
+		}
+		for range 3 {
+			w.dial(1, "").wantNext("E ? ? limit", "closed")
+		}
+		synctest.Wait()
+		const want = `level=WARN msg="connection refused at a limit" reason="too many connections from this address" remote=192.0.2.1`
+		if strings.Count(log.String(), want) != 1 {
+			w.t.Errorf("the log has:\n%s", &log)
+		}
+	})
 }
 
 func TestWhatEndsARestrictedConnection(t *testing.T) {
