@@ -338,7 +338,7 @@ func timeRows() map[string]row {
 		// The job is told at the next renewal.
 		"lost/taken-away": {
 			flags: "--lease 4s", command: "sh work worker", how: steps{takeAway, returns(123)},
-			gone: "worker", status: 123, says: []string{"do not know the lock"},
+			gone: "worker", status: 123, says: []string{"an operator has broken it"},
 		},
 		"lost/another-group": {
 			flags: "--lease 4s", command: "bash job", job: underTimeout, how: steps{takeAway, returns(123)}, gone: "worker", status: 123,

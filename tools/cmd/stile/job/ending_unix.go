@@ -83,7 +83,7 @@ func (r *run) timeUp() {
 
 // lose is called when the lock's context has ended.
 func (r *run) lose() {
-	why := "the servers do not know the lock any more: it was force-released, or lost in a failover or a network partition"
+	why := "the lock can't be renewed: an operator has broken it, or it was lost in a failover or a network partition"
 	if !time.Now().Before(r.lease.Expires()) {
 		why = r.withLength("the lease has ended")
 	}
