@@ -34,7 +34,7 @@
 //   - contract.go: the names that this package shares with package quorum
 //   - environment.go: the interfaces to the outside
 //   - message.go, codec.go: the messages between nodes
-//   - status.go: what an operator sees
+//   - status.go, wait.go: what an operator sees
 //
 // The rules are level-triggered: an event only changes what the node knows, and
 // then all rules are applied to that. So an event that comes in an unexpected

@@ -7,7 +7,7 @@ type Status struct {
 	ID         uint8  `json:"id"`
 	Rank       int    `json:"rank"` // in the list of peers: 0 is the highest priority
 	Role       string `json:"role"`
-	Reason     string `json:"reason"` // why it has the role, and a node of higher priority has not
+	Reason     string `json:"reason"` // why it has the role, and what it waits for or why a node of higher priority has not
 	RoleReason string `json:"-"`      // the first half of that
 	Mode       string `json:"mode"`   // how clients are answered
 	Position   string `json:"position"`
@@ -41,6 +41,12 @@ type Status struct {
 	// peer yet. It can't tell whether another node is active.
 	Isolated bool `json:"-"`
 
+	// Waits: Reason says what the node waits for at the moment, which is no reason for a change of its role.
+	Waits bool `json:"-"`
+
+	// Starting: the node is joining, or its startup timeout is not over. It may just not have dialed its peers yet.
+	Starting bool `json:"-"`
+
 	// CutOff is what NodeMember.CutOff reports. The owner of the member sets it.
 	CutOff bool `json:"-"`
 
@@ -69,6 +75,12 @@ type PeerStatus struct {
 	Lag           *uint64  `json:"lag,omitempty"`          // changes that it has not applied; nil: it has none of this term
 	LagSeconds    *float64 `json:"lag_s,omitempty"`        // on the active node: for how long it has lagged; nil: as Lag
 	SilentSeconds *float64 `json:"silent_s,omitempty"`     // since it last answered a heartbeat; nil: it never has
+
+	// What the heartbeats of a reachable peer say of its disk.
+	CannotPersist bool `json:"-"`
+	ShortOfSpace  bool `json:"-"`
+	// CatchesUp: Problem only says that the peer is new, and does not count for a majority yet.
+	CatchesUp bool `json:"-"`
 
 	// The peer's release and the highest cluster version that it allows, as of the last
 	// connection to it. They are empty if there was none.
