@@ -76,6 +76,7 @@ func (s scope) state(st state) state {
 		st.Connections = int(a.Connections.Load())
 		st.Watching = 0
 		st.Counts = countsOf(new(node.Counts))
+		st.HiddenProblems = len(st.Problems)
 		st.Problems = []string{}
 	}
 	return st

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -207,4 +208,26 @@ func TestMemberWithAVolumeDiscardsItsLog(t *testing.T) {
 	c.isFree("later")
 	c.isHeld("held", "after the discard")
 	wantOnlyOnVolume(t, c.dirs[1])
+}
+
+// A dead or full standby shows at every node, before it costs the cluster its majority.
+func TestProblemsOfPeers(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "quorum")
+	c.dirs[1] = withVolume(t, c.dirs[1], "empty")
+	var nodes []*node
+	for i, addr := range c.addrs {
+		nodes = append(nodes, serve(t, c.dirs[i], stiledCmd(stiled, c.dirs[i], "--replication=quorum", "--listen="+addr, "--peers="+c.peers)))
+	}
+	for _, n := range nodes {
+		n.eventually("it is well", func(s state) bool { return s.Ready && len(s.Problems) == 0 })
+	}
+	err := os.WriteFile(filepath.Join(c.dirs[1], "wal", "other-file"), make([]byte, volumeSize), 0o600)
+	if !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("the volume is not full: %v", err)
+	}
+	nodes[0].problem("node 1 at " + c.addrs[1] + " is short of disk space")
+	nodes[2].problem("node 1 at " + c.addrs[1] + " is short of disk space")
+	nodes[2].kill()
+	nodes[0].problem("node 2 at " + c.addrs[2] + " is unreachable")
 }

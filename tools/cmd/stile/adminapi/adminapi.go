@@ -190,7 +190,7 @@ func (s *Status) Unready() string {
 		return ""
 	case s.Stopping:
 		return "it is shutting down"
-	case s.Cluster.Mode == "redirect" && !s.Cluster.Complete:
+	case s.Cluster.Mode == "redirect" && !s.Cluster.Complete && s.reachesActive():
 		return "it has no complete copy of the lock table yet"
 	}
 	return "see its problems, or its /readyz"

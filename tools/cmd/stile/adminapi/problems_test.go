@@ -20,6 +20,9 @@ func TestProblems(t *testing.T) {
 		return n
 	}
 	unready := func(n answer) answer { n.Got.Ready = false; return n }
+	with := func(n answer, problems ...string) answer { n.Got.Problems = problems; return n }
+	const short = "node 1 at b is short of disk space: enlarge it"
+	ofB := Peer{ID: 1, Addr: "b", Reachable: true}
 	ofA := Peer{ID: 0, Addr: "a", Reachable: true}
 	dead := answer{Addr: "admin-z", Err: errors.New("admin-z: refused")}
 	silent := answer{Addr: "admin-y", Err: &TimeoutError{"admin-y", 3 * time.Second}}
@@ -79,6 +82,30 @@ func TestProblems(t *testing.T) {
 			nodes: []answer{{Addr: "admin-a", Got: &Status{Addr: "a", Ready: true, Problems: []string{"one", "two\x1b"}, Cluster: Cluster{Mode: "serve"}}}},
 			want:  []string{"a: one", `a: "two\x1b"`},
 		},
+		"a dead peer is in the list and in the fields": {
+			nodes: []answer{with(member("a", "serve", Peer{ID: 2, Addr: "z"}), "node 2 at z is unreachable (no heartbeat): start it"), member("b", "redirect", Peer{ID: 2, Addr: "z"})},
+			want:  []string{"z: unreachable (reported by a and b)"},
+		},
+		"and one that receives no data": {
+			nodes: []answer{with(member("a", "serve", Peer{ID: 1, Addr: "b", Reachable: true, Problem: "MTU"}), "node 1 at b receives no data: MTU", "node 1 at b has different settings")},
+			want:  []string{"a: node 1 at b has different settings", "b: MTU (reported by a)"},
+		},
+		"the disk of a peer that was not asked": {
+			nodes: []answer{with(member("a", "serve", ofB), short), with(member("c", "redirect", ofB), short)},
+			want:  []string{"b is short of disk space: enlarge it (reported by a and c)"},
+		},
+		"the disk of a peer that says so itself": {
+			nodes: []answer{with(member("a", "serve", ofB), short), with(member("b", "redirect", ofA), "the disk is full")},
+			want:  []string{"b: the disk is full"},
+		},
+		"the disk of a peer that does not say so": {
+			nodes: []answer{with(member("a", "serve", ofB), short), member("b", "redirect", ofA)},
+			want:  []string{"b is short of disk space"},
+		},
+		"a standby that is cut off": {
+			nodes: []answer{member("a", "serve"), unready(func() answer { n := member("b", "redirect", Peer{Addr: "a"}); n.Got.Cluster.Active = 0; return n }())},
+			want:  []string{"b is not ready: see its problems", "a: unreachable"},
+		},
 		"a standby in its copy": {
 			nodes: []answer{member("a", "serve"), unready(member("b", "redirect", ofA))},
 			want:  []string{"b is not ready: it has no complete copy of the lock table yet"},
@@ -94,7 +121,7 @@ func TestProblems(t *testing.T) {
 		},
 		"none is ready as none serves": {nodes: []answer{unready(member("b", "hold", ofA))}, want: []string{"a was not asked"}, lack: "ready"},
 		"active alone asked":           {nodes: []answer{member("a", "serve", Peer{Addr: "b", Reachable: true})}},
-		"one standby asked":            {nodes: []answer{standby(0)}, want: []string{"the active node is a, which was not asked: add its admin address"}},
+		"one standby asked":            {nodes: []answer{standby(0)}, want: []string{"c is a standby; the active node is a, which was not asked: add its admin address"}, lack: "no node"},
 		"none knows one":               {nodes: []answer{standby(-1)}, want: []string{"or knows the active node; a and b were not asked: add their admin addresses"}},
 		// Which of the others it is that did not answer nobody can say.
 		"one of two is silent": {nodes: []answer{standby(0), silent}, want: []string{"the active node is a, which did not answer, or was not asked", "admin-y: no answer within 3s"}},

@@ -339,7 +339,7 @@ func TestCopyOfAStandby(t *testing.T) {
 	s.page.Active, s.page.Node = false, "127.0.0.1:14802"
 	feed(m, tea.WindowSizeMsg{Width: 120, Height: 24}, s)
 	lineOf(t, m, "Keys, longest queue first, from the copy of 127.0.0.1:14802")
-	lineOf(t, m, "! no node that answered serves clients: the active node is 127.0.0.1:14801, which was not asked")
+	lineOf(t, m, "! 127.0.0.1:14802 is a standby; the active node is 127.0.0.1:14801, which was not asked")
 	s.nodes[0].Got.Cluster.Active = -1
 	feed(m, s)
 	lineOf(t, m, "! no node that answered serves clients or knows the active node; 127.0.0.1:14801 and 127.0.0.1:14803 were not asked")
