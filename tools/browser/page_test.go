@@ -87,7 +87,10 @@ func TestFailover(t *testing.T) {
 	one.shows("#changes", "This node became active")
 	two.shows("#changes", "Node 0, "+addr(1)+", is active")
 	two.shows("#nodes li:nth-child(2)", "this node", "Lag none")
-	two.shows("#nodes li:nth-child(1)", "Release ", ", supports up to cluster version ")
+	two.shows("#nodes li:nth-child(1)", "Release ")
+	if title := eval[string](two, `document.querySelector('#nodes .release').title`); !strings.Contains(title, ", supports up to cluster version ") {
+		t.Errorf("the release has the title %q", title)
+	}
 	releases := strings.Split(two.text("#nodes dd:last-child"), "\n")
 	if len(releases) != 3 || releases[1] != releases[0] {
 		t.Errorf("the nodes run one program, but the page shows the releases %q", releases)

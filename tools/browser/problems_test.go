@@ -36,8 +36,9 @@ func TestProblems(t *testing.T) {
 	nodes := startNode(t)
 	n := nodes.Node(1)
 	ok(t, n.Start("--tls-cert="+file("cert.pem", "CERTIFICATE", der), "--tls-key="+file("key.pem", "PRIVATE KEY", secret)))
-	p := open(t, newBrowser(t), n.Admin, view(1000, 700))
+	p := open(t, newBrowser(t), n.Admin, lightView())
 	p.shows("#active h2", "is active")
 	p.shows("#problems", "cert.pem expires at "+c.NotAfter.UTC().Format("2006-01-02"))
+	p.bannerIs(amber)
 	p.picture("problem")
 }

@@ -378,9 +378,11 @@ function lists(parent, items, id, make, update) {
 const epochOf = (text) => text === undefined ? '' : text.split('.')[0];
 const reasons = {
   freeze: 'Requests are on hold for a moment, because of a pause, a handoff or another active node.',
-  refuse: 'It refuses requests: it reaches no majority of the nodes.',
+  refuse: 'It refuses requests.',
   ending: 'It is shutting down.',
 };
+
+const reachesActive = (c) => c.peers.some((p) => p.id === c.active && p.reachable);
 
 let headline = '', announced = '';
 function drawHead() {
@@ -389,25 +391,23 @@ function drawHead() {
 
 function drawActive(e) {
   const c = e.cluster;
-  let head, why, good = true;
+  let head, why;
   const because = (text) => text ? `Reason: ${text}.` : '';
   if (c.role === 'active') {
     head = `Node ${c.id}, ${e.node}, is active`;
     why = because(c.reason);
-    if (c.mode !== 'serve') { why += ' ' + (reasons[c.mode] ?? ''); good = false; }
+    if (c.mode !== 'serve') why += ' ' + (reasons[c.mode] ?? '');
     if (c.handoff) why += ` It is handing the role off: ${c.handoff}.`;
   } else if (c.active >= 0) {
     const a = c.peers.find((p) => p.id === c.active);
     head = `Node ${c.active}${a ? ', ' + a.addr + ',' : ''} is active`;
     why = `This is node ${c.id}, a ${c.role}. It redirects clients to node ${c.active}.`;
-    if (!c.complete) { why += ' It has no complete copy of the lock table yet.'; good = false; }
+    if (!c.complete && reachesActive(c)) why += ' It has no complete copy of the lock table yet.';
   } else {
     head = 'No active node is known';
     why = `This is node ${c.id}, ${c.role}: ${c.reason}. Requests are on hold for a moment, then refused.`;
-    good = false;
   }
   if (e.stopping) why += ' It is shutting down.';
-  if (c.cannot_persist) good = false; // see the problems
   lists($('problems'), e.problems, (p) => p, (p) => element('li', '', ...shown(p)), () => {});
   $('problems').hidden = !e.problems.length;
   headline = head;
@@ -417,7 +417,9 @@ function drawActive(e) {
   set(link, showsActive() ? 'Show the node that serves this page' : 'Show the active node');
   link.href = showsActive() ? '?' : '?node=active';
   link.parentElement.hidden = !showsActive() && (c.role === 'active' || c.active < 0);
-  $('active').dataset.tone = good ? 'go' : 'wait';
+  // The node decides what a problem is. A node that is starting lists no peer yet, and an account gets only the number.
+  const isWell = !e.problems.length && !e.hidden_problems && c.peers.every((p) => p.reachable);
+  $('active').dataset.tone = isWell ? 'go' : 'wait';
   if (head !== announced) {
     if (announced) announce(head + '.');
     announced = head;
@@ -428,7 +430,8 @@ function drawActive(e) {
 function drawAccount(e) {
   $('account').hidden = !e.account;
   $('charts').hidden = Boolean(e.account);
-  set($('account'), e.account ? `Keys and numbers are those of account ${e.account}. Rates and problems of the node need the read secret.` : '');
+  const hidden = e.hidden_problems ? ` The node has ${count(e.hidden_problems, 'problem', 'problems')}.` : '';
+  set($('account'), e.account ? `Keys and numbers are those of account ${e.account}.${hidden} Rates and problems of the node need the read secret.` : '');
 }
 
 // lagOf says how far a node that is not active is behind.
@@ -436,15 +439,19 @@ function lagOf(e, n) {
   const c = e.cluster;
   if (n.self) {
     if (c.syncing) return 'receiving a snapshot';
+    if (!reachesActive(c)) return 'unknown'; // a lag is a difference from the active node
     if (c.lag === undefined) return 'no complete copy yet';
     return c.lag === 0 ? 'none' : count(c.lag, 'record', 'records');
   }
-  if (!n.reachable) return 'unknown';
+  if (!n.reachable || c.active < 0) return 'unknown';
   if (c.role !== 'active') return 'see the active node’s page';
-  if (!n.replicating || n.lag === undefined) return 'no complete copy yet';
+  if (n.lag === undefined) return 'no complete copy yet';
   if (n.lag === 0) return 'none';
   return count(n.lag, 'record', 'records') + (n.lag_s > 0 ? `, ${duration(n.lag_s)}` : '');
 }
+
+// briefRelease leaves only the commit of a version that Go has made of one, such as v0.0.0-20261201093000-0123456789ab.
+const briefRelease = (release) => release.replace(/^v?\d.*[-.]\d{14}-(?=[0-9a-f]{12})/, '');
 
 function nodesOf(e) {
   const c = e.cluster;
@@ -459,12 +466,13 @@ function drawNodes(e) {
     const li = element('li');
     li.parts = {
       name: element('span'), role: element('span'), marks: element('span', 'soft'), addr: element('p', 'addr mono'),
-      release: element('dd'), epoch: element('dd'), lag: element('dd'), lagName: element('dt', '', 'Lag'),
+      release: element('dd', 'release'), epoch: element('dd'), lag: element('dd'), lagName: element('dt', '', 'Lag'),
       link: element('dd'), linkName: element('dt', '', 'Connection'),
+      supports: element('dd'), supportsName: element('dt', '', 'Supports'),
     };
     const p = li.parts;
     li.append(element('h3', '', p.name, p.role, p.marks), p.addr, element('dl', '',
-      element('dt', '', 'Epoch'), p.epoch, p.lagName, p.lag, p.linkName, p.link, element('dt', '', 'Release'), p.release));
+      element('dt', '', 'Epoch'), p.epoch, p.lagName, p.lag, p.linkName, p.link, p.supportsName, p.supports, element('dt', '', 'Release'), p.release));
     return li;
   }, (li, n) => {
     const p = li.parts;
@@ -482,7 +490,11 @@ function drawNodes(e) {
     set(p.epoch, epochOf(n.epoch) || 'unknown');
     p.lag.hidden = p.lagName.hidden = role === 'active';
     set(p.lag, lagOf(e, n));
-    set(p.release, (n.release || 'unknown') + (n.max_cluster_version ? `, supports up to cluster version ${n.max_cluster_version}` : ''));
+    set(p.release, briefRelease(n.release || 'unknown'));
+    p.release.title = (n.release || 'unknown') + (n.max_cluster_version ? `, supports up to cluster version ${n.max_cluster_version}` : '');
+    // That version matters only during an upgrade.
+    p.supports.hidden = p.supportsName.hidden = !n.max_cluster_version || n.max_cluster_version === e.cluster_version;
+    set(p.supports, `cluster version ${n.max_cluster_version}`);
     p.link.hidden = p.linkName.hidden = Boolean(n.self);
     const silent = n.silent_s === undefined ? 'no heartbeat yet' : `heartbeat ${duration(n.silent_s)} ago`;
     const fault = n.cause ? `${n.addr}: ${n.cause}` : n.problem;
