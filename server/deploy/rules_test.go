@@ -10,7 +10,7 @@ import (
 )
 
 type rule struct {
-	Alert, Expr         string
+	Alert, Expr, For    string
 	Labels, Annotations map[string]string
 }
 

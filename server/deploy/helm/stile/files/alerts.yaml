@@ -19,14 +19,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "No node of {{ $labels.job }} grants locks"
-          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them; all locks are then free, except with --replication quorum, and new tokens are greater than the old ones. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them, or see stiled --force-new-cluster if they are lost for good. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
+          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them; all locks are then free, except with --replication quorum, and new tokens are greater than the old ones. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them, and if they run, check the network, the cluster secret and the certificates. Only if they are lost for good, see stiled --force-new-cluster. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
       - alert: StileTwoActives
         expr: sum by (job) (stile_role{role="active"}) > 1
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.job }} are active at the same time"
-          runbook: "A key may have two holders now; resources that check fencing tokens are safe. `stile status` shows which nodes serve and which peers they reach. (1) They don't reach each other: repair the network; the one of lower priority then steps down within seconds. If that takes long, stop (SIGTERM) the node that clients don't reach, or else the one of lower priority; its locks are lost. (2) They 'belong to separate clusters': a node without --peers, or with other ones, never steps down. Stop it and start it with the --peers of the others. If the clusters are separate on purpose, give each a job of its own."
+          runbook: "A key may have two holders now; resources that check fencing tokens are safe. `stile status` shows which nodes serve and which peers they reach. (1) In async or sync mode, they don't reach each other: repair the network; the one of lower priority then steps down within seconds. If that takes long, stop (SIGTERM) the node that clients don't reach, or else the one of lower priority; its locks are lost. (2) They 'belong to separate clusters': a node without --peers, or with other ones, never steps down. Stop it and start it with the --peers of the others. If the clusters are separate on purpose, give each a job of its own."
       - alert: StileNotReady
         expr: stile_ready == 0 and stile_stopping == 0
         for: 2m
@@ -51,8 +51,8 @@ groups:
         expr: increase(stile_step_downs_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} stepped down for another active node"
-          runbook: "Two nodes were active until a partition or a long pause ended. If both had granted the same keys, StileConflictingGrants fires too. `stile status` should show no problems now; find out what separated the nodes."
+          summary: "{{ $labels.instance }} gave up the active role without a handoff"
+          runbook: "The changes in /status have the reason. In quorum mode, the node lost its majority or was replaced, and no key had two holders: if `stile status` shows nodes that are down, start them. In async and sync mode, it met another active node after a partition or a long pause; if both had granted the same keys, StileConflictingGrants fires too. Find out what separated the nodes."
       - alert: StileConflictingGrants
         expr: increase(stile_conflicts_total[1h]) > 0
         labels: {severity: page}
@@ -65,23 +65,28 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "No standby of {{ $labels.instance }} is in sync"
-          runbook: "New grants are lost if the active node fails. `stile status` shows whether the standbys run and are reachable, their LAG, and IN SYNC. Start those that are down. If one lags, check its CPU and the network to the active node; it is in sync again once it has caught up. Don't stop the active node meanwhile."
+          runbook: "In sync mode, new grants are lost if the active node fails. In quorum mode, no grant is lost, but answers are slow. `stile status` shows whether the standbys run and are reachable, their LAG, and IN SYNC. Start those that are down. If one lags, check its CPU and the network to the active node; it is in sync again once it has caught up. Don't stop the active node meanwhile."
       - alert: StileReplicationLag
         # Without a quorum, the metric of a standby that is steadily 8 s behind rises from 0 to 8 again and again.
         # `for` is longer than the range, so that a single peak raises no alert.
-        expr: max_over_time(stile_replication_lag_seconds[2m]) > 5
+        # A standby that is down has its own alert.
+        expr: max_over_time(stile_replication_lag_seconds[2m]) > 5 unless on (job, instance, peer) stile_peer_reachable == 0
         for: 3m
         labels: {severity: ticket}
         annotations:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
-          runbook: "In async mode, the changes of this time are lost if the active node fails. `stile status` shows LAG; check the CPU of the standby and the network between the two. Restart a standby that does not catch up: it then copies the whole lock table."
+          runbook: "In async mode, the changes of this time are lost if the active node fails. In quorum mode, this standby does not help a majority. `stile status` shows LAG and the standby's problems; check its CPU, the network between the two, and in quorum mode its disk. Restart a standby that does not catch up: it then copies the whole lock table."
       - alert: StilePeerUnreachable
-        expr: stile_peer_reachable == 0 and on (job, instance) stile_stopping == 0
+        # If as many nodes are down as this one can't reach, StileNodeDown says it all.
+        expr: >-
+          stile_peer_reachable == 0 and on (job, instance) stile_stopping == 0
+          unless on (job, instance) count by (job, instance) (stile_peer_reachable == 0)
+          <= on (job) group_left () count by (job) (up{job="stile"} == 0)
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} can't reach node {{ $labels.peer }}"
-          runbook: "Fewer nodes can take over. `stile status` shows the reason below its tables: the peer does not run, or its address, secret, certificate or route is wrong. Each pair of nodes must reach each other in both directions, at the addresses in --peers. If the node is gone for good, remove it from the lists (cluster.md in the manual)."
+          runbook: "The cluster survives fewer failures. `stile status` shows the reason below its tables: the peer does not run, or its address, secret, certificate or route is wrong. Each pair of nodes must reach each other in both directions, at the addresses in --peers. If the node is gone for good, remove it from the lists (cluster.md in the manual)."
       - alert: StilePeerSettingsDiffer
         # Settings are changed on one node after the other, which takes time.
         expr: stile_peer_settings_differ == 1
@@ -96,14 +101,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} can't write its state directory"
-          runbook: "The disk is full or read-only, or rights are missing: the log has the error. The node can't become active; an active node serves until its fencing tokens run out, then hands its role off. Free some space in --state-dir, or fix the rights: the node retries by itself. `stile status` shows which other nodes could take over."
+          runbook: "The disk is full or read-only, or rights are missing: the log has the error. The node can't become active; an active node serves until its fencing tokens run out, then hands its role off. In quorum mode, a node whose disk hangs serves no clients and counts for no majority. Free some space in --state-dir, or fix the rights: the node retries by itself. `stile status` shows which other nodes could take over."
       - alert: StileNextGrantSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(stile_next_grant_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "1% of the waiting clients of {{ $labels.job }} get a free key later than {{ $value | humanizeDuration }} after its release"
-          runbook: "`stile top` shows grants per second and the longest queues. The active node lacks CPU, or in sync mode a standby confirms slowly: compare with stile_replication_lag_seconds, and stop a standby that slows down the others. A client that does not read its replies delays only itself."
+          runbook: "`stile top` shows grants per second and the longest queues. The active node lacks CPU, or in sync mode a standby confirms slowly: compare with stile_replication_lag_seconds, and stop a standby that slows down the others. In quorum mode, a majority of the disks may be slow: see stile_wal_write_seconds. A client that does not read its replies delays only itself."
       - alert: StileManyLeasesExpire
         expr: >-
           sum by (job) (rate(stile_grants_ended_total{reason="expired"}[15m]))
@@ -141,7 +146,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A lock of {{ $labels.job }} has been held for {{ $value | humanizeDuration }}"
-          runbook: "A job that hangs may renew its lease forever, and each later run waits or is skipped. `stile top` shows the keys held the longest, with holder and address. Check that process: if it hangs, kill it, which ends the lock. If it is surely dead or harmless, force-release the lock with `stile break KEY --token N`. `stile lock --max-hold 6h` limits the time of a job."
+          runbook: "A job that hangs may renew its lease forever, and each later run waits or is skipped. `stile top` shows the keys held the longest, with holder and address. Check that process: if it hangs, kill it, which ends the lock. If it is surely dead or harmless, break the lock with `stile break KEY --token N`. `stile lock --max-hold 6h` limits the time of a job."
       - alert: StileNoRoom
         expr: sum by (job) (increase(stile_refusals_total{code="no-room"}[10m])) > 0
         labels: {severity: page}
@@ -163,7 +168,12 @@ groups:
           summary: "Writes of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           runbook: "Each answer waits for the disks of a majority. `stile status` shows which node is active. Give the state directory a faster disk, or one that nothing else writes to."
       - alert: StileProblem
-        expr: stile_problems > 0
+        # Other alerts cover the problem for each unreachable peer, and that of an active node which reaches none.
+        expr: >-
+          stile_problems > 0
+          unless on (job, instance) stile_problems <= on (job, instance) (
+            count by (job, instance) (stile_peer_reachable == 0)
+            + on (job, instance) (max by (job, instance) (stile_peer_reachable) == bool 0) * on (job, instance) stile_role{role="active"})
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -174,7 +184,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} refuses acquires because queues are full"
-          runbook: "Too many clients wait. `stile top` shows the longest queues and the holders. If a holder hangs and is surely dead or harmless, force-release its lock with `stile break KEY --token N`. If so many waiting clients are expected, raise --max-waiters-per-key or --max-waiters."
+          runbook: "Too many clients wait. `stile top` shows the longest queues and the holders. If a holder hangs and is surely dead or harmless, break its lock with `stile break KEY --token N`. If so many waiting clients are expected, raise --max-waiters-per-key or --max-waiters."
       - alert: StileQuotaNearlyUsedUp
         # Standbys count the locks too, and each node counts its own connections.
         expr: max by (job, account, quota) (stile_account_quota_used_ratio) > 0.9
@@ -207,7 +217,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} rejects connections at its limit"
-          runbook: "New clients can't connect. `stile status` shows CONNECTIONS, the log at level debug their addresses. Clients may leak connections or open one per lock, though one to each node is enough: restart them. If so many are expected, raise --max-connections (or --max-connections-per-address) and the limit of file descriptors, one node after the other."
+          runbook: "New clients can't connect. `stile status` shows CONNECTIONS, and 'connection refused at a limit' in the log names the limit and a client. Clients may leak connections or open one per lock, though one to each node is enough: restart them. If so many are expected, raise --max-connections (or --max-connections-per-address) and the limit of file descriptors, one node after the other."
       - alert: StileFewFileDescriptors
         expr: process_open_fds{job="stile"} / process_max_fds{job="stile"} > 0.8
         for: 5m
@@ -258,5 +268,5 @@ groups:
         expr: increase(stile_grants_ended_total{reason="broken"}[10m]) > 0
         labels: {severity: info}
         annotations:
-          summary: "An operator force-released a lock at {{ $labels.instance }}"
+          summary: "An operator broke a lock at {{ $labels.instance }}"
           runbook: "Somebody used `stile break` or POST /break. The log of the node and the changes in its /status have the key, the holder and the address of the request. If it was not intended, change the admin secret (security.md in the manual)."
