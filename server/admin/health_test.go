@@ -55,7 +55,7 @@ func TestHealth(t *testing.T) {
 		{name: "waits", view: contract.Status{Role: "joining", Mode: "hold", Reason: "the reason"}, said: "not ready: joining, not serving clients (mode hold)", passing: true},
 		{name: "waits for long", view: contract.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor}, said: "not ready: standby, not serving clients (mode hold)", problems: []string{"hold), for more than 2m"}},
 		{name: "waits, can't persist, and stops", view: contract.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor, CannotPersist: true}, health: health{stopping: true}, said: "stopping", problems: []string{"can't write its state directory"}, passing: true},
-		{name: "an incompatible peer", view: contract.Status{Role: "joining", Starting: true, Mode: "hold", Reason: "the reason", Peers: []contract.PeerStatus{{ID: 1, Reachable: true}, {ID: 2, Incompatible: true}}},
+		{name: "an incompatible peer", view: contract.Status{Role: "joining", Mode: "hold", Reason: "the reason", Peers: []contract.PeerStatus{{ID: 1, Reachable: true}, {ID: 2, Incompatible: true}}},
 			said: "not ready: joining, not serving clients (mode hold): the reason", problems: []string{"hold): the reason"}},
 		{name: "an incompatible peer of a node that serves", view: contract.Status{Mode: "serve", Peers: []contract.PeerStatus{{ID: 2, Addr: "c:1", Incompatible: true}}}, said: "ok: active",
 			problems: []string{alone, "node 2 at c:1 is incompatible", "node 2 at c:1 is unreachable"}},

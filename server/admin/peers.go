@@ -20,7 +20,11 @@ func (h *health) isAlone() bool {
 }
 
 // expectsPeers is false while the node opens or closes its links itself.
-func (h *health) expectsPeers() bool { return !h.cluster.Starting && !h.stopping }
+func (h *health) expectsPeers() bool {
+	c := &h.cluster
+	joinsInTime := c.Role == contract.Joining.String() && c.Idle < idleFor
+	return !c.Starting && !joinsInTime && !h.stopping
+}
 
 // ofPeer returns the problems of a peer. None of them makes this node unready.
 //

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -222,10 +221,7 @@ func TestProblemsOfPeers(t *testing.T) {
 	for _, n := range nodes {
 		n.eventually("it is well", func(s state) bool { return s.Ready && len(s.Problems) == 0 })
 	}
-	err := os.WriteFile(filepath.Join(c.dirs[1], "wal", "other-file"), make([]byte, volumeSize), 0o600)
-	if !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("the volume is not full: %v", err)
-	}
+	must(t, os.WriteFile(filepath.Join(c.dirs[1], "wal", "other-file"), make([]byte, volumeSize-8<<20), 0o600))
 	nodes[0].problem("node 1 at " + c.addrs[1] + " is short of disk space")
 	nodes[2].problem("node 1 at " + c.addrs[1] + " is short of disk space")
 	nodes[2].kill()

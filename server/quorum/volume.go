@@ -21,6 +21,10 @@ func (v volume) isShort(table int) bool {
 	return table > v.room/tablesPerRoom || v.free < v.room/4
 }
 
+// fillsUp is for the status alone: if its log is small, a volume that other files fill is short only at its last bytes.
+// The limit is that of the node's own warning. A heartbeat lacks the size of the volume, so another node's stands in.
+func (v volume) fillsUp(other volume) bool { return v.room > 0 && v.free < min(32<<20, other.room/2) }
+
 // fits reports whether the volume could take a snapshot of so many bytes. One that fills it would free nothing.
 func (v volume) fits(table int) bool { return v.room == 0 || table <= v.free }
 

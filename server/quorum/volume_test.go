@@ -53,3 +53,19 @@ func FuzzHeartbeat(f *testing.F) {
 		}
 	})
 }
+
+func TestAPeersVolumeFillsUp(t *testing.T) {
+	const mib = 1 << 20
+	large, tiny := volume{room: 2048 * mib, free: 2047 * mib}, volume{room: 3 * mib, free: 2 * mib}
+	for _, test := range []struct {
+		peer, own volume
+		want      bool
+	}{
+		{large, large, false}, {tiny, tiny, false}, {volume{}, large, false}, {volume{room: 33 * mib, free: 32 * mib}, large, false},
+		{volume{room: 32 * mib, free: 31 * mib}, large, true}, {volume{room: mib, free: mib / 2}, tiny, true},
+	} {
+		if test.peer.fillsUp(test.own) != test.want {
+			t.Errorf("%+v", test)
+		}
+	}
+}

@@ -44,7 +44,7 @@ type Status struct {
 	// Waits: Reason says what the node waits for at the moment, which is no reason for a change of its role.
 	Waits bool `json:"-"`
 
-	// Starting: the node is joining, or its startup timeout is not over. It may just not have dialed its peers yet.
+	// Starting: a peer may be unreachable only because this node has just started.
 	Starting bool `json:"-"`
 
 	// CutOff is what NodeMember.CutOff reports. The owner of the member sets it.
