@@ -112,7 +112,11 @@ func TestStatusOfOneNodeUnderTwoAddresses(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	other, _ := relayTo(t, n.admin)
-	run(t, nil, "status", "--admin", n.admin+","+other).want(t, 0)
+	r := run(t, nil, "status", "--admin", n.admin+","+other)
+	r.want(t, 0, other)
+	if strings.Count(r.stdout, " is active") != 1 {
+		t.Error(r.stdout)
+	}
 
 	same := []string{"--advertise", "stile:5625"}
 	run(t, nil, "status", "--admin", startNode(t, same...).admin+","+startNode(t, same...).admin).want(t, 1, "belong to separate clusters")
