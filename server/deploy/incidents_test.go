@@ -33,6 +33,8 @@ func TestAlertsOfAnIncident(t *testing.T) {
 			"stile_problems b": 3}, []string{"StileNodeDown", "StilePeerUnreachable", "StileProblem"}},
 		{"c is no target any more", map[string]int{"up c": -1, "stile_peer_reachable a 2": 0, "stile_problems a": 1}, []string{"StilePeerUnreachable"}},
 		{"a can't reach c", map[string]int{"stile_peer_reachable a 2": 0, "stile_problems a": 1}, []string{"StilePeerUnreachable"}},
+		{"a and b are cut off from each other, and c can't be scraped", map[string]int{"up c": 0, "stile_peer_reachable a 1": 0,
+			"stile_peer_reachable b 0": 0}, []string{"StileNodeDown", "StilePeerUnreachable"}},
 		{"c lags", map[string]int{"stile_replication_lag_seconds a 2": 60}, []string{"StileReplicationLag"}},
 		{"a has a problem", map[string]int{"stile_problems a": 1}, []string{"StileProblem"}},
 	} {

@@ -77,11 +77,10 @@ groups:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
           runbook: "In async mode, the changes of this time are lost if the active node fails. In quorum mode, this standby does not help a majority. `stile status` shows LAG and the standby's problems; check its CPU, the network between the two, and in quorum mode its disk. Restart a standby that does not catch up: it then copies the whole lock table."
       - alert: StilePeerUnreachable
-        # If as many nodes are down as this one can't reach, StileNodeDown says it all.
+        # If as many nodes are down as are unreachable, StileNodeDown says it all. A broken link makes both its ends unreachable.
         expr: >-
           stile_peer_reachable == 0 and on (job, instance) stile_stopping == 0
-          unless on (job, instance) count by (job, instance) (stile_peer_reachable == 0)
-          <= on (job) group_left () count by (job) (up{job="stile"} == 0)
+          unless on (job) count by (job) (min by (job, peer) (stile_peer_reachable) == 0) <= count by (job) (up{job="stile"} == 0)
         for: 5m
         labels: {severity: ticket}
         annotations:
