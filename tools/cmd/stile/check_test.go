@@ -39,7 +39,8 @@ func (n *node) wantNoLock(t *testing.T) {
 func TestCheckOfOneNode(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	run(t, n.env(), "check").want(t, 0, "Checking "+n.addr+", from STILE_ADDRS", n.addr+" serves", "one lock table", "the node has no peers", "locks work")
+	run(t, n.env(), "check").want(t, 0, "Checking "+n.addr+", from STILE_ADDRS", n.addr+" serves", "one lock table", "the node has no peers", "loopback addresses", "locks work")
+	run(t, n.env(), "check", "10.0.0.9:5625").want(t, 0, "begins with 10.0.0.9:5625", "give it with --addrs")
 	run(t, n.env(), "check", "--addrs", n.addr+","+balancerOf(t, n)).want(t, 0, "from --addrs", "one lock table")
 	n.wantNoLock(t)
 

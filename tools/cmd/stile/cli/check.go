@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"regexp"
 	"strings"
 	"time"
 
@@ -19,6 +20,8 @@ import (
 // checkRetry outlasts a failover, and the start of nodes.
 const checkRetry = 5 * time.Second
 
+var endsWithPort = regexp.MustCompile(`:[0-9]+$`)
+
 type checkCommand struct {
 	Prefix string `arg:"" optional:"" help:"The beginning of the random key, for an account that may lock only some keys: up to 223 bytes."`
 }
@@ -30,9 +33,9 @@ func (*checkCommand) Help() string {
     stile check
     stile check billing/    # for an account that may lock only billing/…
 
-It tries each address, and each IP address of a name, over several new connections. Each connection asks for the same random key, which one lock table grants only once. Two grants that are held at the same time prove that the nodes are not one cluster. stile then releases the key. If a failover swallows a grant, that key ends with its lease of 10s.
+It tries each address, and each IP address of a name, over several new connections. Each connection asks for the same random key, which one lock table grants only once. Two grants that are held at the same time prove that the nodes are not one cluster. stile then releases the key. If a failover swallows a grant, that key ends with its lease of 20s.
 
-It can't see a node that its connections don't reach: a backup server of a load balancer, or the other nodes behind a sticky balancer. Check those with the nodes' own addresses in --addrs.
+It can't see a node that its connections don't reach: a backup server of a load balancer, or the other nodes behind a sticky balancer, which sends all connections to one node. Check those with the nodes' own addresses in --addrs.
 
 Exit status: 0 if locks work, 1 for two lock tables or an address that doesn't work, 122 if no address works, 125 for a refused secret, certificate or key.`
 }
@@ -43,6 +46,9 @@ func (k *checkCommand) Run(a *app) error {
 		return err
 	}
 	a.say(normal, fmt.Sprintf("Checking %s, %s.", shown.Text(strings.Join(settings.Addrs, ",")), a.originOfAddrs()))
+	if k.Prefix != "" {
+		a.say(normal, fmt.Sprintf("The random key begins with %s.", shown.Text(k.Prefix)))
+	}
 	signals := catchSignals()
 	ctx, stopWatching := untilSignal(a.ctx, signals)
 	result := probe.Run(ctx, settings)
@@ -62,6 +68,9 @@ func (k *checkCommand) settings(a *app) (*probe.Settings, error) {
 	isValid := len(k.Prefix) <= probe.MaxPrefix && protocol.ValidKey([]byte(k.Prefix+"key"))
 	if !isValid {
 		return nil, failed(ExitFailure, "the prefix can't begin a key: give up to %d bytes without spaces and control characters", probe.MaxPrefix)
+	}
+	if endsWithPort.MatchString(k.Prefix) {
+		a.warn("warning: %q is taken as the beginning of the key: to check an address, give it with --addrs", k.Prefix)
 	}
 	// With a context that has ended, the client only validates the addresses and the name.
 	ended, cancel := context.WithCancel(a.ctx)

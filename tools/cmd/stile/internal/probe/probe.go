@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// lease ends a grant whose answer was lost, or whose release reached no node.
-	lease = 10 * time.Second
+	// lease ends a grant whose answer was lost, or whose release reached no node. It outlasts all connections of a
+	// round across an ocean.
+	lease = 20 * time.Second
 	// splitLimit is how long two grants must both last. In a failover without a quorum, two nodes of one cluster can be
 	// active for a moment, and then one of their grants is ended (SPEC.md 12.6).
 	splitLimit = 2 * time.Second
@@ -46,6 +47,8 @@ type Result struct {
 	// Holders has the target of each grant that counts, so its length is the number of lock tables.
 	// Several grants count only if they were all held at the same time.
 	Holders []*Target
+	// HasLostGrant is set if one of several grants has ended by itself, so that there may be more lock tables.
+	HasLostGrant bool
 }
 
 // Run probes the addresses. If ctx ends, it releases its grants, and the result says nothing.
@@ -86,7 +89,8 @@ func (r *round) run(ctx context.Context) Result {
 	tries.Wait()
 	markSpares(r.listed)
 	r.followRedirects(ctx)
-	result := Result{Targets: r.listed, Holders: r.confirm(ctx)}
+	holders := r.confirm(ctx)
+	result := Result{Targets: r.listed, Holders: holders, HasLostGrant: r.hasLostGrant}
 	for _, t := range r.all() {
 		result.Connections += t.connections
 	}

@@ -178,7 +178,11 @@ func TestGrantThatAFailoverLosesIsNoProof(t *testing.T) {
 		}
 		return l.answer(line)
 	})
-	wantTables(t, Run(t.Context(), probeOf(losing.start(t))), 1)
+	r := Run(t.Context(), probeOf(losing.start(t)))
+	wantTables(t, r, 1)
+	if !r.HasLostGrant {
+		t.Error("the result does not say that it is in doubt")
+	}
 	l.wantEmpty(t)
 }
 
@@ -309,7 +313,7 @@ func TestSecretGoesOnlyToListedAddresses(t *testing.T) {
 func TestLoopbackRedirectOfAnotherMachine(t *testing.T) {
 	t.Parallel()
 	for _, to := range []string{closedPort, "[::1]:1", "LOCALHOST.:1"} {
-		err := new(round).follow(t.Context(), &Target{isLocal: false}, to)
+		err := new(round).follow(t.Context(), &Target{IsLocal: false}, to)
 		if !errors.Is(err, errForeignLoopback) {
 			t.Errorf("%s: %v", to, err)
 		}

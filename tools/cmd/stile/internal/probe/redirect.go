@@ -59,7 +59,7 @@ func (r *round) follow(ctx context.Context, from *Target, to string) error {
 	if ip.IsUnspecified() {
 		return errUnspecified
 	}
-	if isLoopback(to) && !from.isLocal {
+	if isLoopback(to) && !from.IsLocal {
 		return errForeignLoopback
 	}
 	targets := targetsAt(r.all(), to)
