@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"github.com/stile-lock/stile/server/internal/disk"
 )
@@ -26,8 +27,9 @@ func (c *Config) warnOfSetup(servesOthers bool) {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("--peers has only %s, so this node is a cluster of its own, "+
 			"and any other node would grant the same keys: %s", c.PeerList[0].Addr, onePeerCure))
 	}
-	if servesOthers && isQuorum && isInMemory(c.StateDir) {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("--state-dir %s is in memory (tmpfs), so held keys can be granted again once all nodes "+
+	logDir := filepath.Join(c.StateDir, "wal") // it may have a volume of its own
+	if servesOthers && isQuorum && isInMemory(logDir) {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("the Raft log in --state-dir %s is in memory (tmpfs), so held keys can be granted again once all nodes "+
 			"have been rebooted or replaced: use a persistent disk or volume", c.StateDir))
 	}
 }

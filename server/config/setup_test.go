@@ -10,7 +10,7 @@ func TestWarningsOfASetup(t *testing.T) {
 	know(t, nodes)
 	was := isInMemory
 	t.Cleanup(func() { isInMemory = was })
-	isInMemory = func(path string) bool { return strings.Contains(path, "memory") }
+	isInMemory = func(path string) bool { return path == "/memory/wal" }
 	const (
 		twoNodes = "two nodes in quorum mode have no failover"
 		onePeer  = "is a cluster of its own"
