@@ -30,6 +30,8 @@ type conn struct {
 	lines protocol.Lines
 	// isLocal is set if the other end has a loopback address.
 	isLocal bool
+	// takesNonces is set after a hello with the profile resume.
+	takesNonces bool
 }
 
 // dial connects to an address, with TLS unless cfg is nil. The certificate must be valid for host.

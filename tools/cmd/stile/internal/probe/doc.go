@@ -7,5 +7,6 @@
 //   - probe.go: the rounds, and the proof of two lock tables
 //   - target.go: the IP addresses of the list, and what each one answers
 //   - redirect.go: which redirects a client could use
+//   - grant.go: the release of a grant
 //   - conn.go: one connection
 package probe

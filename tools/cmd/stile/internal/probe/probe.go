@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// lease ends a grant whose answer was lost, or whose release reached no node. It outlasts all connections of a
-	// round across an ocean.
+	// lease ends a grant that no round could release. It outlasts all connections of a round across an ocean.
 	lease = 20 * time.Second
 	// splitLimit is how long two grants must both last. In a failover without a quorum, two nodes of one cluster can be
 	// active for a moment, and then one of their grants is ended (SPEC.md 12.6).
@@ -106,6 +105,7 @@ func (r *round) run(ctx context.Context) Result {
 func (r *round) confirm(ctx context.Context) (holders []*Target) {
 	granted, pause := 0, splitLimit
 	for _, t := range r.all() {
+		r.unreleased = append(r.unreleased, t.unanswered...)
 		for _, g := range t.grants {
 			granted++
 			pause = min(pause, g.lease/2)
@@ -133,19 +133,6 @@ func (r *round) confirm(ctx context.Context) (holders []*Target) {
 	r.unreleased = append(r.unreleased, earlier...)
 	r.hasLostGrant = len(holders) < granted
 	return holders
-}
-
-// releaseOver sends the release. isOver is false unless a node that serves has answered it.
-func (g *grant) releaseOver(c *conn) (wasHeld, isOver bool) {
-	answer, err := c.ask(protocol.AppendRelease(nil, g.key, g.token))
-	wasHeld = err == nil && answer.Op == protocol.OpRelease
-	return wasHeld, wasHeld || hasCode(err, protocol.CodeNotHeld)
-}
-
-// ends releases a grant whose own connection has failed, and reports whether the grant is over.
-func (c *conn) ends(g *grant) bool {
-	_, isOver := g.releaseOver(c)
-	return isOver
 }
 
 // isSettled reports whether a further round is needless.

@@ -217,6 +217,29 @@ func TestNextRoundReleasesTheGrantOfALostConnection(t *testing.T) {
 	l.wantEmpty(t)
 }
 
+func TestNextRoundCancelsAnAcquireWhoseAnswerWasLost(t *testing.T) {
+	t.Parallel()
+	l := new(table)
+	var lost atomic.Value // the key and the nonce
+	s := probeOf(server(func(conn int, line []string) string {
+		switch {
+		case line[0] == "H":
+			return "H 1 node:1 core,resume"
+		case line[0] == "A" && conn == 0:
+			lost.Store(line[1] + " " + line[4])
+			l.answer(line)
+			return ""
+		case line[0] == "C" && line[1]+" "+line[2] == lost.Load():
+			l.forget()
+			return strings.Join(line, " ")
+		}
+		return l.answer(line)
+	}).start(t))
+	s.RetryFor = time.Minute
+	wantTables(t, Run(t.Context(), s), 1)
+	l.wantEmpty(t)
+}
+
 func TestWaitsForAnActiveNode(t *testing.T) {
 	t.Parallel()
 	l := new(table)
