@@ -33,7 +33,7 @@ func (*checkCommand) Help() string {
     stile check
     stile check billing/    # for an account that may lock only billing/…
 
-It tries each address, and each IP address of a name, over several new connections. Each connection asks for the same random key, which one lock table grants only once. Two grants that are held at the same time prove that the nodes are not one cluster. stile then releases the key. If no node is left for that, the key ends with its lease of 20s.
+It tries each address, and each IP address of a name, over several new connections. Each connection asks for the same random key, which one lock table grants only once. Two grants that are held at the same time prove that the nodes are not one cluster. stile then releases the key. If no node can be reached for the release, the key is freed after 20s.
 
 It can't see a node that its connections don't reach: a backup server of a load balancer, or the other nodes behind a sticky balancer, which sends all connections to one node. Check those with the nodes' own addresses in --addrs.
 
