@@ -23,8 +23,8 @@ func (g *grant) releaseOver(c *conn) (wasHeld, isOver bool) {
 	return wasHeld, wasHeld || hasCode(err, protocol.CodeNotHeld)
 }
 
-// ends ends a grant whose own connection has failed, and reports whether the grant is over.
-func (c *conn) ends(g *grant) bool {
+// endLostGrant ends a grant whose own connection has failed, and reports whether the grant is over.
+func (c *conn) endLostGrant(g *grant) bool {
 	if g.token != 0 {
 		_, isOver := g.releaseOver(c)
 		return isOver

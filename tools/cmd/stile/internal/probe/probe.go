@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// lease ends a grant that no round could release. It outlasts all connections of a round across an ocean.
+	// lease ends a grant that no round could release. It outlasts a round with TLS and 300 ms for each round trip.
 	lease = 20 * time.Second
 	// splitLimit is how long two grants must both last. In a failover without a quorum, two nodes of one cluster can be
 	// active for a moment, and then one of their grants is ended (SPEC.md 12.6).
@@ -43,9 +43,9 @@ type Settings struct {
 type Result struct {
 	Targets     []*Target // those of the list
 	Connections int       // that have answered the request for the key
-	// Holders has the target of each grant that counts, so its length is the number of lock tables.
+	// Tables has, for each lock table, the target through which it has granted the key.
 	// Several grants count only if they were all held at the same time.
-	Holders []*Target
+	Tables []*Target
 	// HasLostGrant is set if one of several grants has ended by itself, so that there may be more lock tables.
 	HasLostGrant bool
 }
@@ -73,7 +73,6 @@ type round struct {
 	key              []byte
 	listed, unlisted []*Target
 	unreleased       []*grant // of this round and earlier ones
-	hasLostGrant     bool     // one of several grants has ended by itself
 }
 
 func (r *round) all() []*Target { return slices.Concat(r.listed, r.unlisted) }
@@ -86,24 +85,24 @@ func (r *round) run(ctx context.Context) Result {
 		tries.Go(func() { t.try(ctx, r.settings, r.key, connectionsPerTarget) })
 	}
 	tries.Wait()
-	markSpares(r.listed)
+	markUnusedIPVersions(r.listed)
 	r.followRedirects(ctx)
-	holders := r.confirm(ctx)
-	result := Result{Targets: r.listed, Holders: holders, HasLostGrant: r.hasLostGrant}
+	tables, granted := r.confirm(ctx)
+	result := Result{Targets: r.listed, Tables: tables, HasLostGrant: len(tables) < granted}
 	for _, t := range r.all() {
 		result.Connections += t.connections
 	}
 	return result
 }
 
-// confirm releases the grants, and returns the targets of those that count.
+// confirm releases the grants, and returns the targets of those that count, and the number of all grants.
 //
 // A single grant needs no proof, because a second lock table would have granted the key too. Two grants alone prove
 // nothing, because a failover or a restart may have lost the first one. But a server confirms a release only for a grant
 // that is still held (SPEC.md 4.2), and all releases are sent after all grants. So two confirmed releases show two
 // holders at one time.
-func (r *round) confirm(ctx context.Context) (holders []*Target) {
-	granted, pause := 0, splitLimit
+func (r *round) confirm(ctx context.Context) (tables []*Target, granted int) {
+	pause := splitLimit
 	for _, t := range r.all() {
 		r.unreleased = append(r.unreleased, t.unanswered...)
 		for _, g := range t.grants {
@@ -120,36 +119,35 @@ func (r *round) confirm(ctx context.Context) (holders []*Target) {
 		for _, g := range t.grants {
 			wasHeld, isOver := g.releaseOver(g.conn)
 			if isOver {
-				earlier = slices.DeleteFunc(earlier, g.conn.ends)
+				earlier = slices.DeleteFunc(earlier, g.conn.endLostGrant)
 			} else {
 				r.unreleased = append(r.unreleased, g)
 			}
 			g.conn.close()
 			if wasHeld || granted == 1 {
-				holders = append(holders, t)
+				tables = append(tables, t)
 			}
 		}
 	}
 	r.unreleased = append(r.unreleased, earlier...)
-	r.hasLostGrant = len(holders) < granted
-	return holders
+	return tables, granted
 }
 
 // isSettled reports whether a further round is needless.
 func (r *round) isSettled(result Result) bool {
-	if len(result.Holders) > 1 {
+	if len(result.Tables) > 1 {
 		return true
 	}
-	if len(result.Holders) == 0 {
+	if len(result.Tables) == 0 {
 		// Nodes that can't be reached or don't serve may be starting.
-		return !slices.ContainsFunc(r.listed, isWavering) && slices.ContainsFunc(r.listed, (*Target).isRefused)
+		return !slices.ContainsFunc(r.listed, hasTemporaryFailure) && slices.ContainsFunc(r.listed, (*Target).isRefused)
 	}
-	isDisturbed := r.hasLostGrant || len(r.unreleased) > 0
-	return !isDisturbed && !slices.ContainsFunc(r.listed, isWavering)
+	isDisturbed := result.HasLostGrant || len(r.unreleased) > 0
+	return !isDisturbed && !slices.ContainsFunc(r.listed, hasTemporaryFailure)
 }
 
-// isWavering reports whether a target is there, and has failed in a way that a failover explains.
-func isWavering(t *Target) bool { return t.Err != nil && !t.dialFailed && !t.isRefused() }
+// hasTemporaryFailure reports whether a target is there, and has failed in a way that a failover explains.
+func hasTemporaryFailure(t *Target) bool { return t.Err != nil && !t.dialFailed && !t.isRefused() }
 
 // sleep reports whether it has slept for all of d.
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -125,8 +125,8 @@ func probeOf(addrs ...string) *Settings { return &Settings{Addrs: addrs, Name: "
 
 func wantTables(t *testing.T, r Result, tables int) {
 	t.Helper()
-	if len(r.Holders) != tables {
-		t.Errorf("%d lock tables, want %d", len(r.Holders), tables)
+	if len(r.Tables) != tables {
+		t.Errorf("%d lock tables, want %d", len(r.Tables), tables)
 	}
 }
 
@@ -298,9 +298,9 @@ func TestEachIPAddressOfAName(t *testing.T) {
 	}
 	r := Run(t.Context(), s)
 	wantErrors(t, r, "", "127.0.0.2", "::1", "no such host")
-	for i, isSpare := range []bool{false, false, true, false} {
-		if r.Targets[i].IsSpare != isSpare {
-			t.Errorf("%v is a spare: %v", r.Targets[i], !isSpare)
+	for i, isUnused := range []bool{false, false, true, false} {
+		if r.Targets[i].IsOfUnusedIPVersion != isUnused {
+			t.Errorf("%v is of an unused IP version: %v", r.Targets[i], !isUnused)
 		}
 	}
 }
