@@ -15,6 +15,12 @@ import (
 // watchWait ends a W whose caller has gone.
 const watchWait = 30 * time.Second
 
+// The pause of a watch after a failure doubles from the first of these to the second (SPEC.md 13.20).
+const (
+	watchPauseMin = 100 * time.Millisecond
+	watchPauseMax = 3 * time.Second
+)
+
 // Holder is who held a key when the server answered.
 type Holder struct {
 	// Token is that of the grant; of several holders, that of the oldest.
@@ -73,7 +79,7 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 				if !warning.repeats(err) {
 					c.warn(slog.LevelWarn, "stile: cannot watch, will try again", "key", key, "reason", err)
 				}
-				c.pause(ctx, min(leadPauseMin<<min(failures, 5), machine.ReconnectEvery))
+				c.pause(ctx, min(watchPauseMin<<min(failures, 5), watchPauseMax))
 				failures++
 				continue
 			}

@@ -15,6 +15,9 @@ const (
 	leadPauseMax = 30 * time.Second
 )
 
+// leadPauseUnserved is the longest pause of a candidate whose acquire has failed (SPEC.md 13.20).
+const leadPauseUnserved = 3 * time.Second
+
 // Lead calls fn whenever this client is the leader, until ctx ends. All
 // candidates call Lead with the same key; one of them holds it and leads, the
 // others wait in the queue. fn gets the lock of its term, whose [Lock.Token] is
@@ -61,7 +64,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		case began.IsZero() && lasting(err):
 			return err
 		case began.IsZero():
-			longest = machine.ReconnectEvery // as often as the client tries to connect
+			longest = leadPauseUnserved
 		case time.Since(began) > leadPauseMax:
 			pause = leadPauseMin
 		}

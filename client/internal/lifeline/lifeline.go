@@ -13,7 +13,8 @@ import (
 
 // The pauses before a lifeline is dialled again.
 const (
-	firstPause   = 250 * time.Millisecond // it doubles up to machine.ReconnectEvery
+	firstPause   = 250 * time.Millisecond
+	maxPause     = 3 * time.Second // the pause doubles up to this (SPEC.md 13.29)
 	refusedPause = time.Minute
 )
 
@@ -71,7 +72,7 @@ func (l *lifeline) setLinger() {
 func (l *lifeline) run() {
 	s := l.set
 	addr := l.address.Text
-	for pause := firstPause; ; pause = min(2*pause, machine.ReconnectEvery) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		wasAccepted, err := l.attempt()
 		if l.ctx.Err() != nil {
 			return
@@ -113,7 +114,7 @@ func (l *lifeline) attempt() (wasAccepted bool, err error) {
 	for i, target := range plan.Targets {
 		limit := s.settings.ConnectTimeout
 		if i == len(plan.Targets)-1 {
-			limit = max(limit, machine.ReconnectEvery)
+			limit = max(limit, machine.BackgroundConnectTimeout)
 		}
 		wasAccepted, err = l.probeAndHold(plan, target, limit)
 		if wasAccepted || errors.Is(err, errRefused) {

@@ -81,7 +81,7 @@ func (d *dial) begin() {
 	m := d.conn.m
 	limit := m.settings.ConnectTimeout
 	if d.isLast() && !d.conn.endpoint.isUrgent {
-		limit = max(limit, ReconnectEvery)
+		limit = max(limit, BackgroundConnectTimeout)
 	}
 	m.timers.set(&d.timer, d, m.now+limit)
 	m.emit(Dial{d.conn})

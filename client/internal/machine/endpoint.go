@@ -9,6 +9,9 @@ import (
 // ReconnectEvery is the time between two dials in the background (SPEC.md 13.2).
 const ReconnectEvery = 3 * time.Second
 
+// BackgroundConnectTimeout is the least time for a dial that no call waits for (SPEC.md 13.2).
+const BackgroundConnectTimeout = 3 * time.Second
+
 // endpoint is an address with at most one connection. It is dialled in the background, and on demand when
 // a call needs it now.
 type endpoint struct {

@@ -9,6 +9,9 @@ import (
 // leastRest lies between the end of a keep and the next renewal, so that a tiny lease is not renewed in a hot loop.
 const leastRest = time.Millisecond
 
+// retryForbidden is the pause after a renewal that was answered "forbidden".
+const retryForbidden = 3 * time.Second
+
 // renewal is the part of a grant that sends a keep after each third of the lease (SPEC.md 13.32).
 type renewal struct {
 	isAutomatic bool
@@ -117,7 +120,7 @@ func (g *Grant) renewalFailed(failure *Failure) {
 	}
 	m.warn("stile: cannot renew the lease", "key", g.key, "reason", m.errorOf(failure))
 	if g.keeping.forbidden != nil && reason == g.keeping.forbidden {
-		g.restFromRenewal(ReconnectEvery) // until an operator changes the account
+		g.restFromRenewal(retryForbidden) // until an operator changes the account
 		return
 	}
 	g.restFromRenewal(ResendEvery)

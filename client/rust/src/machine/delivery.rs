@@ -17,6 +17,7 @@ use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const RESEND_EVERY: Duration = Duration::from_millis(200);
 pub(crate) const DELIVER_FOR: Duration = Duration::from_secs(5);
+/// The time between the copies of a release that is still owed (SPEC.md 13.12).
 const RESEND_OWED_EVERY: Duration = Duration::from_secs(3);
 
 pub(super) struct Delivery {

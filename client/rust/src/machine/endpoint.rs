@@ -12,7 +12,10 @@ use super::dial::Dial;
 use super::timers::backoff;
 use super::{Effect, Event, Machine, NEVER, Owner, Time};
 
+/// The time between two dials in the background (SPEC.md 13.2).
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
+/// The least time for a dial that no call waits for (SPEC.md 13.2).
+pub(crate) const BACKGROUND_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETIRE_AFTER: Duration = Duration::from_secs(30);
 const RETIRE_FURTHER_AFTER: Duration = Duration::from_secs(10);
 
@@ -137,7 +140,7 @@ impl Endpoint {
     /// Starts the time of the IP address whose turn it is, and returns that.
     pub fn dial_peer(&mut self, id: ConnId, now: Time) -> Option<SocketAddr> {
         let dial = self.dial.as_mut()?;
-        let least = if self.demanded { Duration::ZERO } else { RECONNECT_EVERY };
+        let least = if self.demanded { Duration::ZERO } else { BACKGROUND_CONNECT_TIMEOUT };
         (dial.id, dial.deadline) = (id, now + self.connect_timeout.max(least));
         self.conn = None;
         dial.peer()

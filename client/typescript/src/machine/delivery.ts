@@ -2,13 +2,14 @@
 import { ClosedError, LeaseLostError, type StileError, UndeliveredError } from "../errors.js";
 import { Call, type CallHost, type Notify, RESEND, RETRYABLE, refused } from "./call.js";
 import type { Conn, Owner, Request } from "./conn.js";
-import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
+import { pauseAfter } from "./endpoint.js";
 import type { Entry, List } from "./list.js";
 import { Turns } from "./pool.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
 const DELIVER_FOR = 5000;
+const RESEND_OWED_EVERY = 3000; // between the copies of a release that is still owed (SPEC.md 13.12)
 
 /** What a delivery needs of the machine. */
 export interface DeliveryHost extends CallHost {
@@ -143,7 +144,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 			this.end();
 			return false;
 		}
-		this.again(RECONNECT_EVERY, now);
+		this.again(RESEND_OWED_EVERY, now);
 		return true;
 	}
 

@@ -2,11 +2,12 @@
 import { randomBytes } from "node:crypto";
 import type { Address } from "./address.js";
 import type { Level } from "./conn.js";
-import { RECONNECT_EVERY } from "./endpoint.js";
+import { BACKGROUND_CONNECT_TIMEOUT } from "./endpoint.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
 const FIRST_PAUSE = 250;
+const MAX_PAUSE = 3000; // the longest pause before a lifeline is dialled again (SPEC.md 13.29)
 const REFUSED_PAUSE = 60_000;
 const PING_EVERY = 15_000;
 const PING_WITHIN = 2000;
@@ -156,7 +157,7 @@ export class Lifeline {
 		readonly listed: boolean,
 		now: number,
 	) {
-		this.withinMs = Math.max(owner.host.connectTimeoutMs, RECONNECT_EVERY);
+		this.withinMs = Math.max(owner.host.connectTimeoutMs, BACKGROUND_CONNECT_TIMEOUT);
 		this.timer = new Timer(owner.host.timers, (now) => this.step(now));
 		this.dialAt = now;
 		this.step(now);
@@ -211,7 +212,7 @@ export class Lifeline {
 		this.link = this.owner.dial(this);
 	}
 
-	lost(why: string, now: number, pause = Math.min(FIRST_PAUSE * 2 ** this.failures, RECONNECT_EVERY)): void {
+	lost(why: string, now: number, pause = Math.min(FIRST_PAUSE * 2 ** this.failures, MAX_PAUSE)): void {
 		this.owner.host.log("debug", `${this.address.text}: no lifeline: ${why}`);
 		this.reset();
 		this.failures++;

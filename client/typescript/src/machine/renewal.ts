@@ -1,8 +1,9 @@
 /** Renewal in the background, and the check after a lost connection (SPEC.md 13.18, 13.32). */
 import { ForbiddenError, type StileError, UnsupportedError } from "../errors.js";
 import { RESEND } from "./call.js";
-import { RECONNECT_EVERY } from "./endpoint.js";
 import { Keep, type KeptGrant } from "./keep.js";
+
+const RETRY_FORBIDDEN = 3000; // the pause after a renewal that was answered "forbidden"
 
 /** What the renewal needs of its grant. */
 export interface RenewedGrant extends KeptGrant {
@@ -52,6 +53,6 @@ export function verify(grant: RenewedGrant, now: number): void {
 /** No caller waits for a background renewal, so its error is logged. */
 export function renewalFailed(grant: RenewedGrant, error: StileError, now: number): void {
 	grant.renews &&= !(error instanceof UnsupportedError);
-	grant.pauseUntil = now + (error instanceof ForbiddenError ? RECONNECT_EVERY : RESEND);
+	grant.pauseUntil = now + (error instanceof ForbiddenError ? RETRY_FORBIDDEN : RESEND);
 	grant.warn("cannot be renewed", error.message);
 }

@@ -12,6 +12,7 @@ from .timers import Timer, Timers
 
 RECONNECT_EVERY = 3.0  # between tries to connect in the background
 CONNECT_TIMEOUT = 1.0
+BACKGROUND_CONNECT_TIMEOUT = 3.0  # the least time for a dial that no call waits for (SPEC.md 13.2)
 RETRY_MIN, RETRY_MAX = 0.005, 0.25
 KEEP_UNLISTED = 30.0
 CONNECTED = "connected"  # Endpoint.why, from the answer to the hello until the connection ends
@@ -77,7 +78,7 @@ class Endpoint:
         self.attempt += 1
         if self._beat_at <= now:
             self._next_beat(now)
-        self._limit = max(self.machine.connect_timeout, 0 if on_demand else RECONNECT_EVERY)
+        self._limit = max(self.machine.connect_timeout, 0 if on_demand else BACKGROUND_CONNECT_TIMEOUT)
         self.machine.lookups.append((self, self.attempt))
 
     def prepared(self, attempt: int, ips: list[str], secret: bytes, now: float) -> None:

@@ -13,6 +13,7 @@ from .keep import Keep, Kept
 from .timers import NEVER, Timer
 
 MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
+RETRY_FORBIDDEN = 3.0  # the pause after a renewal that was answered "forbidden"
 
 
 class Renewed(Kept):

@@ -19,10 +19,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Lifelines, ResetOnDrop, Untie};
 use crate::driver::transport::{Dial, Stream};
 use crate::driver::unless;
+use crate::machine::BACKGROUND_CONNECT_TIMEOUT;
 use crate::machine::address::Address;
 use crate::machine::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
 const MIN_PAUSE: Duration = Duration::from_millis(250);
+/// The longest pause before a lifeline is dialled again (SPEC.md 13.29).
 const MAX_PAUSE: Duration = Duration::from_secs(3);
 const PAUSE_IF_REFUSED: Duration = Duration::from_secs(60);
 const PING_EVERY: Duration = Duration::from_secs(15);
@@ -112,7 +114,7 @@ impl Lifeline {
         secret: Option<&[u8]>,
     ) -> Result<Connection<'_>, End> {
         // Other dials that no call waits for have the same time (SPEC.md 13.2).
-        let limit = self.all.connect_timeout.max(MAX_PAUSE);
+        let limit = self.all.connect_timeout.max(BACKGROUND_CONNECT_TIMEOUT);
         let timed_out = |_| End::Failed("timed out while connecting".into());
         let probe =
             timeout(limit, self.open(peer, secret, random_tie()?)).await.map_err(timed_out)??;

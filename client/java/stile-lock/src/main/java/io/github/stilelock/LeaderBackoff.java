@@ -6,7 +6,9 @@ import java.time.Duration;
 final class LeaderBackoff {
   private static final long MIN_MILLIS = 100;
   private static final long MAX_MILLIS = 30_000;
-  private static final long MAX_UNSERVED_MILLIS = 3000;
+
+  /** The longest pause of a candidate whose acquire has failed: SPEC.md 13.20. */
+  private static final Duration LEAD_PAUSE_UNSERVED = Duration.ofSeconds(3);
 
   private long nextMillis = MIN_MILLIS;
 
@@ -18,7 +20,7 @@ final class LeaderBackoff {
   }
 
   long millisAfterFailedAcquire() {
-    return next(MAX_UNSERVED_MILLIS);
+    return next(LEAD_PAUSE_UNSERVED.toMillis());
   }
 
   private long next(long max) {

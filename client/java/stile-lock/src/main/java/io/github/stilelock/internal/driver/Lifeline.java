@@ -6,6 +6,7 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
 import io.github.stilelock.internal.driver.Lifelines.Untie;
 import io.github.stilelock.internal.machine.Answer;
+import io.github.stilelock.internal.machine.Endpoint;
 import io.github.stilelock.internal.machine.LineReader;
 import io.github.stilelock.internal.machine.Node;
 import io.github.stilelock.internal.machine.Settings;
@@ -34,7 +35,10 @@ import org.jspecify.annotations.Nullable;
  */
 final class Lifeline {
   private static final long MIN_PAUSE = 250 * MILLISECOND;
+
+  /** The longest pause before a lifeline is dialled again: SPEC.md 13.29. */
   private static final long MAX_PAUSE = 3 * SECOND;
+
   private static final long PAUSE_IF_REFUSED = 60 * SECOND;
   private static final long PING_EVERY = 15 * SECOND;
   private static final long ANSWER_WITHIN = 2 * SECOND;
@@ -137,7 +141,8 @@ final class Lifeline {
     untriedIps = target.isLast() ? null : target.rest();
     // Other dials that no call waits for have the same time: SPEC.md 13.2.
     long timeout = all.machine.settings.connectTimeoutOrDefault().toNanos();
-    timer.set(now + (target.isLast() ? Math.max(timeout, MAX_PAUSE) : timeout));
+    long least = target.isLast() ? Endpoint.BACKGROUND_CONNECT_TIMEOUT : 0;
+    timer.set(now + Math.max(timeout, least));
     onWorker(
         () -> all.dialer.open(node.address, target, true, step -> {}),
         (opened, at) -> greet(opened, target.secret(), tie, at));

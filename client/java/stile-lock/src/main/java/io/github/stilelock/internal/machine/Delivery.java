@@ -16,7 +16,9 @@ import org.jspecify.annotations.Nullable;
 /** The release of a grant, or the cancel of a nonce, until a server confirms it: SPEC.md 13.12. */
 public final class Delivery extends FollowUp {
   private static final long DELIVER_FOR = 5 * SECOND;
-  private static final long OWED_EVERY = 3 * SECOND;
+
+  /** The time between the copies of a release that is still owed: SPEC.md 13.12. */
+  private static final long RESEND_OWED_EVERY = 3 * SECOND;
 
   private final String line;
   final String key;
@@ -209,7 +211,7 @@ public final class Delivery extends FollowUp {
         settle();
         return;
       }
-      timer.set(now + OWED_EVERY);
+      timer.set(now + RESEND_OWED_EVERY);
     } else if (now >= deadline) {
       undelivered(now);
       return;
@@ -244,7 +246,7 @@ public final class Delivery extends FollowUp {
     fail(new UndeliveredException(this + ": no server confirmed it within 5 seconds " + reasons));
     if (now < leaseEnd) {
       machine.owed.add(this);
-      timer.set(now + OWED_EVERY);
+      timer.set(now + RESEND_OWED_EVERY);
     }
   }
 

@@ -14,6 +14,7 @@ import org.jspecify.annotations.Nullable;
  * <p>The state is in the {@link Grant}, so that a lock needs no further object.
  */
 public final class Renewal {
+  /** The pause after a renewal that was answered "forbidden". */
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
 
   /** What the driver knows of the program's hold on a lock. */
