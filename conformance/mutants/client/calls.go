@@ -374,6 +374,8 @@ func (a *acquire) send(n *conn) *failure {
 	a.behind = len(n.pend["A "+a.key]) > 0
 	if a.behindAYounger(n) {
 		go c.deliver(context.Background(), &delivery{op: "C", key: a.key, arg: a.nonce, origin: n})
+		a.releaseLateGrants() // the cancel may have ended them
+		a.asked = nil
 		a.nonce = ""
 	}
 	if n.resume && !c.f.NoNonce {

@@ -7,7 +7,7 @@ import (
 )
 
 // ahead returns the request of the call for the key before a, unless that has reached the
-// queue. ok is false while it has none out.
+// queue. ok is false while it has none out, or while a waits with it on a silent connection.
 func (a *acquire) ahead() (r *request, ok bool) {
 	calls := a.c.calls[a.key]
 	i := slices.Index(calls, a)
@@ -21,7 +21,8 @@ func (a *acquire) ahead() (r *request, ok bool) {
 	if r = asked[len(asked)-1]; r.reached {
 		return nil, true
 	}
-	return r, len(r.answer) == 0
+	waitsThere := r.c.silent && slices.ContainsFunc(a.asked, func(own *request) bool { return own.c == r.c })
+	return r, len(r.answer) == 0 && !waitsThere
 }
 
 // follows reports whether a call that would use n goes behind the request r instead.
