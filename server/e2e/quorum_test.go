@@ -2,11 +2,13 @@ package e2e
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -159,6 +161,25 @@ func (c *quorumCluster) isHeld(key, when string) (by int) {
 	return by
 }
 
+// awaitMembers waits until some node has logged these members. Only the node that is active at the change must log them.
+func (c *quorumCluster) awaitMembers(ids string) {
+	c.t.Helper()
+	line := fmt.Sprintf(`"members changed","ids":%q`, ids)
+	hasLogged := func(p *process) bool { return strings.Contains(p.stderr(), line) }
+	_, err := rig.Until(patience, "a node logs "+line, func() (bool, error) {
+		return slices.ContainsFunc(c.nodes, hasLogged), nil
+	})
+	must(c.t, err)
+}
+
+// withAdmin returns a running node with the address at which it shows its state.
+func (c *quorumCluster) withAdmin(i int) *node {
+	c.t.Helper()
+	var line struct{ Admin string }
+	must(c.t, json.Unmarshal([]byte(c.nodes[i].waitFor(`"listen":`)), &line))
+	return &node{process: c.nodes[i], addr: c.addrs[i], admin: line.Admin, dir: c.dirs[i]}
+}
+
 // Answered locks survive the death of the active node, a stop, and the death of all nodes. A minority
 // serves nobody.
 func TestQuorumCluster(t *testing.T) {
@@ -215,8 +236,13 @@ func TestQuorumOtherList(t *testing.T) {
 	c.isHeld("kept", "with one new list")
 	c.end(1, syscall.SIGTERM)
 	c.start(1)
-	c.nodes[1].waitFor(`"ids":"[0 1 3]"`)
-	c.nodes[3].waitFor(`"ids":"[0 1 3]"`)
+	c.awaitMembers("[0 1 3]")
+
+	// A standby learns of the new members a little later. It applies the log in order, so a later lock shows that it has.
+	c.isFree("later")
+	for _, i := range []int{1, 3} {
+		c.withAdmin(i).eventually("it has both locks", func(s state) bool { return s.Held == 2 })
+	}
 	c.end(2, syscall.SIGKILL)
 	c.end(0, syscall.SIGKILL)
 	if by := c.isHeld("kept", "with two nodes of the new list"); by != 1 && by != 3 {
