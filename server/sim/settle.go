@@ -3,7 +3,9 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/contract"
@@ -72,7 +74,18 @@ const (
 	// settleLate is the same if a standby was too slow several times, or a node
 	// failed right after a failback. Both wait for up to a minute then.
 	settleLate = 90 * time.Second
+	// failbackGap is how long a failback may take from the moment at which the active node steps down.
+	failbackGap = 500 * time.Millisecond
 )
+
+// noteStepDown notes a failback. A failback may come late, and so may its short time without an active node.
+func (s *Sim) noteStepDown(attrs []slog.Attr) {
+	for _, a := range attrs {
+		if a.Key == "reason" && strings.HasSuffix(a.Value.String(), "a node of higher priority is back") {
+			s.failbackUntil = s.now + failbackGap
+		}
+	}
+}
 
 // awaitRest waits until one node is active and all others follow it.
 func (s *Sim) awaitRest() {
@@ -126,9 +139,10 @@ func (s *Sim) unrest() (problem string, late bool) {
 			active = n.proc
 		}
 	}
+	inFailback := s.now < s.failbackUntil
 	switch {
 	case active == nil:
-		return "nobody is active", false
+		return "nobody is active", inFailback
 	case active.mode != contract.Serve:
 		return address(active.n.id) + " is in mode " + active.mode.String(), active.mode == contract.Freeze
 	}
