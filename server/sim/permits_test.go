@@ -76,7 +76,9 @@ func TestDeadPermitEvictsNobody(t *testing.T) {
 					oldest := w.nodes[0].permit("oldest", 2)
 					w.run(5 * time.Second)
 					dead := w.nodes[0].permit(nonce, 2)
-					w.run(heartbeat)
+					// An offer leaves out a permit that its receiver is known to have had for a second. The absence must begin
+					// so soon that the failure timeout ends before that second does.
+					w.run(moment)
 					active := away.begin(w)
 					w.run(3 * time.Second)
 					active.keep("pool", dead, time.Second)
