@@ -21,6 +21,7 @@ from test_client import certificate, script
 from world import World
 
 import stile_lock as stile
+from stile_lock._driver import ear as _ear
 from stile_lock._driver import loan as _loan
 from stile_lock._driver.loan import Releasing
 from stile_lock._machine.conn import Conn
@@ -141,11 +142,11 @@ def test_a_wait_goes_on_while_its_loop_is_blocked(stile_node: str) -> None:
 
 @contextlib.contextmanager
 def at_line(number: int, act: Callable[[], None]) -> Iterator[list[str]]:
-    """Calls act, as a signal handler, before that line of those which the caller runs in the loan's module."""
+    """Calls act, as a signal handler, before that line of those which the caller runs on the direct path."""
     lines, hit = itertools.count(), []
 
     def trace(frame: FrameType, event: str, argument: object) -> Any:
-        if frame.f_code.co_filename != _loan.__file__:
+        if frame.f_code.co_filename not in (_loan.__file__, _ear.__file__):
             return None
         if event == "line" and next(lines) == number:
             hit.append(f"{frame.f_code.co_name}:{frame.f_lineno}")
@@ -183,6 +184,7 @@ def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, 
                     lock.release()  # the interrupt may have come before the block's release began
                 other.acquire("door", wait=20).release()
                 locks.acquire("door", wait=20).release()
+                until(lambda: not any(conn.owes for conn in list(locks._drive()._sockets)))
             if hit:
                 last_hit = number
             elif number > last_hit + 3:  # a round with a late answer leaves the loan early, and so has fewer lines
