@@ -37,6 +37,7 @@ LOOPS = [asyncio.new_event_loop, uvloop.new_event_loop]
 def gathering(monkeypatch: pytest.MonkeyPatch) -> None:
     """On a busy machine too, the requests of tasks that are woken together wait for one write."""
     monkeypatch.setattr("stile_lock._driver.loan.LOOK_AFTER", 60.0)
+    monkeypatch.setattr("stile_lock._driver.loan.GATHER_FOR", 60.0)
     monkeypatch.setattr("stile_lock._driver.loan.PATIENCE", 60.0)
 
 
@@ -175,7 +176,7 @@ def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str) -> None:
 def test_a_child_writes_none_of_the_requests_that_its_parent_has_gathered(node: Server) -> None:
     program = """
 import asyncio, os, sys, time, stile_lock
-stile_lock._driver.loan.LOOK_AFTER = stile_lock._driver.loan.PATIENCE = 60
+stile_lock._driver.loan.GATHER_FOR = stile_lock._driver.loan.PATIENCE = 60
 locks = stile_lock.AsyncClient(sys.argv[1], retry_for=60, connect_timeout=60)
 children = []
 
