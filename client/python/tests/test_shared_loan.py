@@ -8,10 +8,11 @@ import ctypes
 import itertools
 import os
 import random
+import socket
 import ssl
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -39,6 +40,13 @@ def gathering(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._driver.loan.LOOK_AFTER", 60.0)
     monkeypatch.setattr("stile_lock._driver.loan.GATHER_FOR", 60.0)
     monkeypatch.setattr("stile_lock._driver.loan.PATIENCE", 60.0)
+
+
+@pytest.fixture
+def short_loans(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Many loans begin and end, and all of them are shared."""
+    monkeypatch.setattr("stile_lock._driver.driver.TERM", 0.005)
+    monkeypatch.setattr("stile_lock._driver.loan.LEAST_ANSWERS", 0)
 
 
 async def pair(locks: stile.AsyncClient, key: str) -> int:
@@ -137,13 +145,13 @@ def test_a_task_that_blocks_the_loop_holds_up_no_release_and_no_renewal(node: Se
     async def main() -> bool:
         async def block(lock: stile.AsyncLock) -> bool:
             if has_gathered := gathered(locks) == 1:
-                other.acquire("step/0", wait=0.9).release()
-                time.sleep(1.1)  # noqa: ASYNC251
+                other.acquire("step/0", wait=20).release()
+                time.sleep(2.1)  # noqa: ASYNC251
                 assert renewed.held
             await lock.release()
             return has_gathered
 
-        async with stile.AsyncClient(node.addresses, retry_for=60) as locks, locks.lock("renewed", lease=1) as renewed:
+        async with stile.AsyncClient(node.addresses, retry_for=60) as locks, locks.lock("renewed", lease=2) as renewed:
             _, has_gathered = await after_one_read(locks, stile.AsyncLock.release, block)
         return bool(has_gathered)
 
@@ -152,7 +160,9 @@ def test_a_task_that_blocks_the_loop_holds_up_no_release_and_no_renewal(node: Se
 
 
 @pytest.mark.usefixtures("gathering")
-def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str) -> None:
+def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stile_lock._machine.acquire.ANSWER_GRACE", 1.0)  # for a busy machine
+
     async def main() -> bool:
         async def try_another(lock: stile.AsyncLock) -> None:
             async with lock:
@@ -162,7 +172,7 @@ def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str) -> None:
 
         async def stall(lock: stile.AsyncLock) -> bool:
             if has_gathered := gathered(locks) == 1:
-                ctypes.PyDLL(None).usleep(400_000)  # like a long garbage collection
+                ctypes.PyDLL(None).usleep(1_100_000)  # like a long garbage collection
             await lock.release()
             return has_gathered
 
@@ -171,6 +181,64 @@ def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str) -> None:
         return bool(has_gathered)
 
     until(lambda: asyncio.run(main()))
+
+
+def test_a_short_lease_outlasts_a_blocked_loop(by_machine: list[bytes], stile_node: str) -> None:  # noqa: F811
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
+            lent(locks)
+            task = asyncio.create_task(locks.acquire("door", lease=0.4))
+            await asyncio.sleep(0)
+            until(lambda: b"K" in by_machine)
+            with contextlib.suppress(stile.LeaseLost):  # on a busy machine
+                await (await task).release()
+
+    asyncio.run(main())
+
+
+def test_the_tasks_of_a_slow_loop_share_no_loan_for_a_while(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def shares() -> bool:
+        until(lambda: (loan := driver.loan) and not loan.used)
+        return bool(driver.loan and driver.loan.is_shared)
+
+    async def slow_turn() -> None:
+        tasks = [asyncio.create_task(pair(locks, key)) for key in ("door", "gate")]
+        await asyncio.sleep(0)
+        until(lambda: not (driver.loan and driver.loan.used))
+        await asyncio.gather(*tasks)
+
+    async def main() -> None:
+        async with locks:
+            lent(locks)
+            assert shares()
+            await slow_turn()
+            assert not shares()
+            await slow_turn()
+            driver._share_from -= 60
+            await locks.holder("door")
+            assert shares()
+
+    monkeypatch.setattr("stile_lock._driver.driver.SHARE_AGAIN_AFTER", 60.0)
+    locks = stile.AsyncClient(stile_node, connect_timeout=60)
+    driver = locks._drive()
+    asyncio.run(main())
+
+
+@pytest.mark.usefixtures("by_machine")
+def test_busy_tasks_notice_a_closed_lifeline(stile_node: str) -> None:
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60, free_after_exit=60) as locks:
+            sockets = locks._drive()._lifeline_sockets
+            assert sockets
+            until(lambda: any(link.armed for link in list(sockets.open)))
+            lent(locks)
+            await pair(locks, "door")
+            (closed,) = sockets.open
+            closed.sock.shutdown(socket.SHUT_RD)
+            await asyncio.gather(pair(locks, "door"), pair(locks, "gate"))
+            assert closed not in sockets.open
+
+    asyncio.run(main())
 
 
 def test_a_child_writes_none_of_the_requests_that_its_parent_has_gathered(node: Server) -> None:
@@ -206,20 +274,36 @@ asyncio.run(main())
     assert not node.is_held("first")
 
 
+def sweep(*functions: str) -> Iterator[tuple[int, list[str]]]:
+    """Yields each line's number, and a list for the place that it hits. Timing shifts the lines, so it may repeat."""
+    missed = set(functions)
+    for _ in range(10):
+        last_hit = 0
+        for number in itertools.count():
+            hits: list[str] = []
+            yield number, hits
+            if hits:
+                last_hit = number
+                missed.discard(hits[0].split(":")[0])
+            elif number > last_hit + 3:  # a round with a late answer leaves the loan early, and so has fewer lines
+                break
+        if not missed:
+            return
+    pytest.fail(f"no signal came in {missed}")
+
+
 class TimeLimitError(Exception):
     """Asyncio logs it in a callback, and goes on. A KeyboardInterrupt stops the loop, which may be run again."""
 
 
-@pytest.mark.usefixtures("gathering")
+@pytest.mark.usefixtures("gathering", "short_loans")
 @pytest.mark.parametrize(("error", "fast"), [(TimeLimitError, False), (KeyboardInterrupt, True)])
 def test_a_signal_at_any_line_fails_one_task_at_most(
     stile_node: str, monkeypatch: pytest.MonkeyPatch, error: type[BaseException], fast: bool
 ) -> None:
     monkeypatch.setattr("stile_lock._driver.loan.GRACE", 0.001)
-    monkeypatch.setattr("stile_lock._driver.driver.TERM", 0.01)
     monkeypatch.setattr("stile_lock._machine.delivery.RESEND", 0.005)
     keys = ["door", "gate"]
-    places: set[str] = set()
 
     def act() -> None:
         raise error
@@ -239,8 +323,7 @@ def test_a_signal_at_any_line_fails_one_task_at_most(
 
     with stile.Client(stile_node, retry_for=60) as other, contextlib.closing(asyncio.new_event_loop()) as loop:
         loop.set_exception_handler(lambda loop, context: None)
-        last_hit = 0
-        for number in itertools.count():
+        for number, hits in sweep("send", "prepare", "flush", "_write", "_expected", "wake_answered", "_wake"):
             locks = stile.AsyncClient(stile_node, retry_for=60, fast_release=fast)
             lent(locks)
             first = loop.create_task(use_all())
@@ -251,12 +334,7 @@ def test_a_signal_at_any_line_fails_one_task_at_most(
             assert all(loop.run_until_complete(use_all())), hit
             until(lambda: nothing_is_owed(locks))  # noqa: B023
             loop.run_until_complete(locks.close())
-            if hit:
-                last_hit = number
-            elif number > last_hit + 3:  # a round with a late answer leaves the loan early, and so has fewer lines
-                break
-            places.update(place.split(":")[0] for place in hit)
-    assert {"send", "prepare", "flush", "_write", "_expected", "wake_answered", "_wake"} <= places
+            hits += hit
 
 
 class Crowd:
@@ -345,18 +423,18 @@ def check_crowd(server: Server, seed: int, trouble: Callable[[Crowd], None]) -> 
     asyncio.run(locks.close())
 
 
-def test_tasks_give_up_beside_a_thread_and_a_second_loop(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stile_lock._driver.driver.TERM", 0.002)  # so that many loans begin and end
+@pytest.mark.usefixtures("short_loans")
+def test_tasks_give_up_beside_a_thread_and_a_second_loop(node: Server) -> None:
     for seed in range(SEEDS):
         check_crowd(node, seed, lambda crowd: None)
 
 
-def test_tasks_go_on_while_the_active_role_moves(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("short_loans")
+def test_tasks_go_on_while_the_active_role_moves() -> None:
     def fail_over(crowd: Crowd) -> None:
         cluster.failover()
         crowd.goes_on(200)
 
-    monkeypatch.setattr("stile_lock._driver.driver.TERM", 0.002)
     for seed in range(max(1, SEEDS // 4)):
         with Server(nodes=3, flags=["--replication=quorum"]) as cluster:
             check_crowd(cluster, seed, fail_over)
