@@ -88,6 +88,9 @@ def test_a_signal_frees_the_key(scene: Scene, end: int) -> None:
         # As an interpreter does when it shuts down. A dial that is still under way would reuse the descriptor.
         "while len(locks._driver._sockets) < 2: time.sleep(0.01)\n"
         "[link.sock.close() for link in locks._driver._lifeline_sockets.open]; done()",
+        # The same before the next loan.
+        "while len(locks._driver._sockets) < 2: time.sleep(0.01)\n"
+        "[link.sock.close() for link in locks._driver._lifeline_sockets.open]; locks.holder('door'); done()",
     ],
 )
 def test_the_key_stays_held(scene: Scene, code: str) -> None:
