@@ -183,13 +183,16 @@ def test_a_try_outlasts_a_task_that_keeps_the_gil(stile_node: str, monkeypatch: 
     until(lambda: asyncio.run(main()))
 
 
-def test_a_short_lease_outlasts_a_blocked_loop(by_machine: list[bytes], stile_node: str) -> None:  # noqa: F811
+@pytest.mark.usefixtures("by_machine")
+def test_the_grant_of_a_short_lease_waits_for_no_loop(stile_node: str) -> None:
     async def main() -> None:
         async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
             lent(locks)
+            loan = locks._drive().loan
+            assert loan
             task = asyncio.create_task(locks.acquire("door", lease=0.4))
             await asyncio.sleep(0)
-            until(lambda: b"K" in by_machine)
+            assert not loan.awaited
             with contextlib.suppress(stile.LeaseLost):  # on a busy machine
                 await (await task).release()
 
