@@ -17,6 +17,7 @@ import (
 type fate struct {
 	key, nonce string
 	token      uint64
+	request    requestID
 
 	ended    bool // by a client or an operator, or undone before a client was told
 	expired  bool // at some node
@@ -28,11 +29,19 @@ type fate struct {
 	confirmed confirmed
 }
 
+// requestID is what a lock table keeps of the key and the nonce of an ended request.
+type requestID [16]byte
+
+func requestIDOf(c *locktable.Change) requestID {
+	waiter := locktable.Change{Kind: locktable.WaiterQueued, Key: c.Key, Nonce: c.Nonce}
+	return waiter.Subject()
+}
+
 // fates has all grants of a run.
 type fates struct {
 	byToken map[uint64]*fate
 	byKey   map[string][]*fate
-	ended   map[[2]string]bool // by key and nonce: a client has ended the request
+	ended   map[requestID]bool // a client has ended the request
 }
 
 // copies is the grants in the table of a process, as the checks have last seen them.
@@ -49,7 +58,7 @@ type copyOf struct {
 }
 
 func newFates() fates {
-	return fates{byToken: map[uint64]*fate{}, byKey: map[string][]*fate{}, ended: map[[2]string]bool{}}
+	return fates{byToken: map[uint64]*fate{}, byKey: map[string][]*fate{}, ended: map[requestID]bool{}}
 }
 
 // noteFate is called with each change that an active node makes, except those of a merge.
@@ -76,17 +85,19 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 		} else {
 			f.ended = true
 			p.copies.freed[f.token] = true
-			s.fates.ended[[2]string{f.key, f.nonce}] = f.nonce != ""
+			s.fates.ended[f.request] = f.nonce != ""
 		}
 	case locktable.RequestFinished:
 		if !c.Expired {
-			s.fates.ended[[2]string{string(c.Key), string(c.Nonce.Bytes())}] = true
+			s.fates.ended[requestIDOf(c)] = true
 		}
+	case locktable.FinishedEarlier: // a client cancels a request that had expired
+		s.fates.ended[c.Pair] = true
 	}
 }
 
 func (s *Sim) beginFate(p *process, c *locktable.Change) {
-	f := &fate{key: string(c.Key), nonce: string(c.Nonce.Bytes()), token: c.Token, promised: map[*process]Time{}}
+	f := &fate{key: string(c.Key), nonce: string(c.Nonce.Bytes()), token: c.Token, request: requestIDOf(c), promised: map[*process]Time{}}
 	others := s.fates.byKey[f.key]
 	// A grant that this table lacks may live on elsewhere. If its lease has ended here, the new grant replaces only that one.
 	// Otherwise two nodes have granted the key without knowing of each other, and any holder may lose it.
@@ -187,7 +198,7 @@ func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 // causeOfEnd returns why a copy of the grant may be dropped now, or an empty text.
 func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 	switch {
-	case f.ended || s.fates.ended[[2]string{f.key, f.nonce}]:
+	case f.ended || s.fates.ended[f.request]:
 		return "a client ended it"
 	case c.until <= s.now || f.lastPromise() <= s.now || (f.expired && !s.stillPromised(f)):
 		return "its lease ended"

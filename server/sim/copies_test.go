@@ -194,3 +194,25 @@ func TestExitEndsNoRecordOfTheOtherSide(t *testing.T) {
 	w.run(2 * time.Second)
 	w.wantHeld("job")
 }
+
+// One side of a split brain grants a waiting acquire. On the other side its wait ends, and its client cancels it after that.
+// The merge ends the grant only because of that cancel.
+func TestCancelAfterTheWaitHasEnded(t *testing.T) {
+	for _, cancels := range []bool{false, true} {
+		w := startCluster(t, 1, 2)
+		first := w.nodes[0].hold("k")
+		w.nodes[0].ask(request{op: protocol.OpAcquire, key: "k", nonce: "waiter", wait: 2 * time.Second, lease: time.Hour})
+		w.run(heartbeat)
+		w.split(0, 1)
+		w.nodes[0].release("k", first)
+		w.run(5 * time.Second)
+		want := []string{"k"}
+		if cancels {
+			w.nodes[1].ask(request{op: protocol.OpCancel, key: "k", nonce: "waiter"})
+			want = nil
+		}
+		w.heal(0, 1)
+		w.run(5 * time.Second)
+		w.wantHeld(want...)
+	}
+}
