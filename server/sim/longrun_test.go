@@ -127,16 +127,31 @@ func (r *longRun) eachWayOf(n *node, f func(from, to int)) {
 func (r *longRun) startWorkload() {
 	r.quiet, r.opt.Faults = false, []string{"none"} // clients exit, but no node has a mishap
 	for i := range r.plan.clients {
-		r.clients = append(r.clients, r.newClient(i, false))
+		c := r.newClient(i, false)
+		if i%2 == 1 {
+			c.core = false // it has a lifeline then, and a lock is resumed only between two such clients
+		}
+		r.clients = append(r.clients, c)
 	}
 	r.every(newLockEvery, func() {
 		pick(r.Sim, r.clients[:2]...).begin("new-" + strconv.Itoa(len(r.requests)))
 	})
 	r.every(time.Second, r.faultBreak)
-	r.every(time.Second, r.faultSoftBreak)
+	r.every(time.Second/2, r.faultSoftBreak)
+	r.every(time.Second, r.losePatience)
 	r.every(time.Second, r.faultClientReset)
 	r.every(2*time.Second, r.faultExit)
 	r.every(monitorEvery, r.noteLive)
+}
+
+// losePatience makes a client cancel the acquires for which it waits. Few waits are so long that it does so by itself.
+func (r *longRun) losePatience() {
+	c := pick(r.Sim, r.clients...)
+	for _, k := range c.calls {
+		if k.state == acquiring {
+			k.patience = r.now
+		}
+	}
 }
 
 func (r *longRun) every(period Time, f func()) {
