@@ -209,7 +209,7 @@ def test_the_pause_of_a_candidate_grows_while_terms_are_short() -> None:
     pauses = LeadPauses()
     short = [round(pauses.after(time.monotonic()), 1) for _ in range(11)]
     assert short == [0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 30, 30]
-    assert pauses.after(None) == 3, "as often as the client tries to connect"
+    assert pauses.after(None) == 3, "the pause after an acquire that has failed"
     assert pauses.after(time.monotonic() - 31) == 0.1
 
 

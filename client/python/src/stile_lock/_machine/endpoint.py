@@ -13,6 +13,7 @@ from .timers import Timer, Timers
 RECONNECT_EVERY = 3.0  # between tries to connect in the background
 CONNECT_TIMEOUT = 1.0
 BACKGROUND_CONNECT_TIMEOUT = 3.0  # the least time for a dial that no call waits for (SPEC.md 13.2)
+SLOW_DIAL = 3.0  # a dial that takes longer has waited for the end of an outage
 RETRY_MIN, RETRY_MAX = 0.005, 0.25
 KEEP_UNLISTED = 30.0
 CONNECTED = "connected"  # Endpoint.why, from the answer to the hello until the connection ends
@@ -166,7 +167,7 @@ class Endpoint:
         self._opened(conn, now)
 
     def _opened(self, conn: Conn, now: float) -> None:
-        after_outage = self.failures > 0 or now > self._began + RECONNECT_EVERY
+        after_outage = self.failures > 0 or now > self._began + SLOW_DIAL
         self.spare, self._served, self.failures, self._ceased = False, True, 0, None
         if self._lost_at is not None:
             self.machine.reconnected(self.address, now - self._lost_at, now)
