@@ -79,7 +79,7 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 				if !warning.repeats(err) {
 					c.warn(slog.LevelWarn, "stile: cannot watch, will try again", "key", key, "reason", err)
 				}
-				c.pause(ctx, min(watchPauseMin<<min(failures, 5), watchPauseMax))
+				c.pause(ctx, min(watchPauseMin<<min(failures, 10), watchPauseMax))
 				failures++
 				continue
 			}
