@@ -32,6 +32,7 @@ type fate struct {
 // requestID is what a lock table keeps of the key and the nonce of an ended request.
 type requestID [16]byte
 
+// requestIDOf returns the id of the request of a change. Only the subject of a waiter is made of the key and the nonce.
 func requestIDOf(c *locktable.Change) requestID {
 	waiter := locktable.Change{Kind: locktable.WaiterQueued, Key: c.Key, Nonce: c.Nonce}
 	return waiter.Subject()
@@ -91,8 +92,10 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 		if !c.Expired {
 			s.fates.ended[requestIDOf(c)] = true
 		}
-	case locktable.FinishedEarlier: // a client cancels a request that had expired
-		s.fates.ended[c.Pair] = true
+	case locktable.FinishedEarlier:
+		if !c.Expired { // a client has cancelled a request after the end of its wait or its lease
+			s.fates.ended[c.Pair] = true
+		}
 	}
 }
 

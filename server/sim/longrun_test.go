@@ -144,7 +144,7 @@ func (r *longRun) startWorkload() {
 	r.every(monitorEvery, r.noteLive)
 }
 
-// losePatience makes a client cancel the acquires for which it waits. Few waits are so long that it does so by itself.
+// losePatience makes a client cancel the acquires for which it waits. Otherwise cancels are rare, because most waits end first.
 func (r *longRun) losePatience() {
 	c := pick(r.Sim, r.clients...)
 	for _, k := range c.calls {

@@ -95,9 +95,9 @@ func TestFirstNodeKeepsLosingItsLinks(t *testing.T) {
 	}
 }
 
-// A standby that loses packets takes over a few times at most, and stops the healthy node for less than a tenth of the time.
-// Chance decides how many merges fail, and about one run in a thousand is stopped for a fifth of its time. So one of the ten
-// runs may be that unlucky.
+// A standby that loses packets takes over a few times at most, and on average stops the healthy node for less than a tenth of
+// the time. Chance decides how many merges fail, and about one run in a thousand is stopped for a fifth of its time. So one of
+// the ten runs may be that unlucky.
 func TestStandbyLosesPackets(t *testing.T) {
 	const lasts = 100 * time.Second
 	reported, unlucky, total := 0, 0, Time(0)
