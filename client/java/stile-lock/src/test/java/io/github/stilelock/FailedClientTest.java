@@ -230,8 +230,13 @@ class FailedClientTest extends WithServer {
         Thread.sleep(10);
       }
       long giveUpAt = System.nanoTime() + 10 * LEASE.toNanos();
-      fill();
+      long fillAt = System.nanoTime();
       while ((leads || !calledBack) && System.nanoTime() < giveUpAt) {
+        // Memory that was in use during a fill can fall free, and be enough for the renewals.
+        if (System.nanoTime() >= fillAt) {
+          fill();
+          fillAt = System.nanoTime() + LEASE.toNanos();
+        }
         Thread.sleep(10);
       }
       boolean wereTold = !leads && calledBack;
