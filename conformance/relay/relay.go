@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"sync"
 )
@@ -52,8 +53,10 @@ func Start(config Config) (*Relay, error) {
 }
 
 // CloseConnections closes both sides of all connections in order, as the restart of a proxy does.
+// It lists them first, so that it spares those which the clients open in their place.
 func (r *Relay) CloseConnections() {
-	for client, server := range r.open.Range {
+	present := maps.Collect(r.open.Range)
+	for client, server := range present {
 		_ = client.(net.Conn).Close()
 		_ = server.(net.Conn).Close()
 	}

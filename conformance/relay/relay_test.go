@@ -80,3 +80,40 @@ func TestConnectionsAreClosedInOrder(t *testing.T) {
 		}
 	}
 }
+
+// quickClient stands for a client's connection, and has connected again before its Close returns.
+type quickClient struct {
+	net.Conn
+	reconnect func()
+}
+
+func (c *quickClient) Close() error {
+	c.reconnect()
+	return nil
+}
+
+// One call must not cut a client twice, however quickly it connects again.
+func TestLaterConnectionsStayOpen(t *testing.T) {
+	r := start(t, server(t, "a"))
+	var later []net.Conn
+	for range 50 {
+		client := new(quickClient)
+		client.reconnect = func() {
+			r.open.Delete(client)
+			c, _ := connect(t, r)
+			later = append(later, c)
+		}
+		serverSide, _ := net.Pipe()
+		r.open.Store(client, serverSide)
+	}
+	r.CloseConnections()
+	if len(later) != 50 {
+		t.Fatalf("%d of 50 connections were closed", len(later))
+	}
+	for _, c := range later {
+		_, _ = io.WriteString(c, "b") // a failure shows in the read
+		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
+			t.Fatalf("a later connection has ended too: %v", err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ package faults
 
 import (
 	"io"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -109,7 +110,8 @@ func (l *link) carry(holder, node *net.TCPConn) error {
 
 // sendMalformedLine makes every client log a warning on the path that reads answers, and connect again (SPEC.md 13.13).
 func (l *link) sendMalformedLine() {
-	for holder := range l.holders.Range {
+	present := maps.Collect(l.holders.Range) // the new connections must not get the line too
+	for holder := range present {
 		_, _ = io.WriteString(holder.(net.Conn), "malformed\n") // the holder may have closed this connection
 	}
 }
