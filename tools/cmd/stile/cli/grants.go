@@ -208,8 +208,9 @@ func (*acquireCommand) Help() string {
 	return `The lock outlives the command: stile keep renews it and stile release releases it. Both need KEY and the token, and work on any machine. Otherwise the lock ends with its lease.
 
     token=$(stile acquire backup --wait 1m --lease 10m) || exit
-    tar cf /backup/new.tar /data
-    stile release backup --token "$token"
+    result=0
+    tar cf /backup/new.tar /data || result=$?
+    stile release backup --token "$token" && exit $result
 
 If the token can't be printed, the lock is released, and the exit status is 125.`
 }

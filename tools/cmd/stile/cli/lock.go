@@ -53,7 +53,7 @@ func (*lockCommand) Help() string {
 	return `stile acquires KEY, runs the command with STILE_KEY and STILE_TOKEN in its environment, and releases KEY when the command exits. It renews the lease meanwhile. It reloads secrets and certificates for each connection, so you can change them while the command runs.
 
     stile lock backup -- tar cf /backup/new.tar /data
-    stile lock backup --no-wait -c 'tar cf - /data | ssh other dd of=new.tar'
+    stile lock backup --no-wait -c 'tar cf new.tar /data && scp new.tar other:'
 
 The lock covers the command and every process that it starts, which together are the job. To start a daemon that keeps running without the lock, use setsid -f.
 

@@ -32,9 +32,9 @@ func (*onceCommand) Help() string {
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
     */15 * * * * stile once sync --every 15minutes -- /usr/local/bin/sync
 
-If the line has &&, | or >, put all of it into -c. Otherwise the machines that skip the command still run the rest of the line:
+If the line has &&, | or >, give all of it to a shell. Otherwise the machines that skip the command still run the rest of the line. Without pipefail, a failed dump would count as done:
 
-    0 4 * * * stile once backup --every day -c 'dump >db.sql && upload db.sql'
+    0 4 * * * stile once backup --every day -- bash -o pipefail -c 'dump | gzip >db.gz && upload db.gz'
 
 When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds. After you shorten the period, the old record still counts: stile warns, and prints the command that ends it.
 
