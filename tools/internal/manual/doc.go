@@ -1,6 +1,7 @@
 // Package manual tests the examples of the manual: it runs a page's commands as they stand, and
 // compares what they print with what the page shows. To test a page, add it to the list in
-// manual_linux_test.go.
+// manual_linux_test.go. The shell recipes of the other blocks and of --help run in
+// recipes_linux_test.go, with stand-ins for the reader's programs.
 //
 //	go test ./tools/internal/manual -v -run TestPages/tutorial    # -v prints the real output
 //
@@ -17,7 +18,7 @@
 //     "# job.py: what it does", is saved as that file.
 //   - In a console block, a line that begins with "$ " is a command, which continues after a
 //     trailing backslash. The lines below a command are its standard output and standard error.
-//   - Other blocks are ignored. Use an sh block for a command that must not run, such as git clone.
+//   - Other blocks are ignored here. Use an sh block for a command that must not run, such as git clone.
 //
 // # What is compared
 //

@@ -47,10 +47,17 @@ var (
 	clusterFlags = regexp.MustCompile(`--(peers|admin)[ =]`)
 )
 
-func TestPages(t *testing.T) {
+// buildPrograms returns a directory with stiled and stile.
+func buildPrograms(t *testing.T) string {
+	t.Helper()
 	programs := t.TempDir()
 	ok(t, rig.BuildProgram(filepath.Join(programs, "stiled"), "server/cmd/stiled"))
 	ok(t, rig.BuildProgram(filepath.Join(programs, "stile"), "tools/cmd/stile"))
+	return programs
+}
+
+func TestPages(t *testing.T) {
+	programs := buildPrograms(t)
 	for _, page := range pages {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
