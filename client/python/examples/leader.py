@@ -7,6 +7,7 @@ With FastAPI or Starlette, pass `lifespan=lifespan` to the application instead o
 
 import asyncio
 import contextlib
+import logging
 import os
 from collections.abc import AsyncIterator
 from typing import Any
@@ -28,10 +29,17 @@ async def make_reports(lock: stile.AsyncLock) -> None:
         term = None
 
 
+async def lead(locks: stile.AsyncClient) -> None:
+    try:
+        await locks.lead("leader/reports", make_reports)
+    except Exception:  # nobody awaits this task until the application stops
+        logging.exception("this replica can no longer lead")
+
+
 @contextlib.asynccontextmanager
 async def lifespan(_app: object) -> AsyncIterator[None]:
     async with stile.AsyncClient(os.environ["STILE_ADDRS"]) as locks:
-        leading = asyncio.create_task(locks.lead("leader/reports", make_reports))
+        leading = asyncio.create_task(lead(locks))
         try:
             yield
         finally:

@@ -5,7 +5,7 @@
 Run it as: python orders.py 127.0.0.1:5625 orders.db
 """
 
-import contextlib
+import functools
 import sqlite3
 import sys
 import time
@@ -13,21 +13,20 @@ import time
 import stile_lock as stile
 
 
-def ship(database: sqlite3.Connection, order: int, token: int) -> None:
+def ship(database: sqlite3.Connection, order: int, lock: stile.Lock) -> None:
     with database:  # one transaction
-        stile.fence.update(database, "orders", {"id": order}, {}, token)  # shuts out earlier holders
-        # Another worker may have shipped the order since this one listed it.
-        if database.execute("SELECT state FROM orders WHERE id = ?", [order]).fetchone() == ("new",):
-            stile.fence.update(database, "orders", {"id": order}, {"state": "shipped"}, token)
-            print(f"shipped {order}", flush=True)
+        stile.fence.update(database, "orders", {"id": order}, {}, lock.token)  # shuts out earlier holders
+        if database.execute("SELECT state FROM orders WHERE id = ?", [order]).fetchone() != ("new",):
+            return  # another worker has shipped the order since this one listed it
+        stile.fence.update(database, "orders", {"id": order}, {"state": "shipped"}, lock.token)
+    print(f"shipped {order}", flush=True)
 
 
 def work(locks: stile.Client, database: sqlite3.Connection) -> None:
     while orders := database.execute("SELECT id FROM orders WHERE state = 'new'").fetchall():
         for (order,) in orders:
             # Skip an order that another worker has. If that worker dies, a later pass ships it.
-            with contextlib.suppress(stile.NotGranted), locks.lock(f"orders/{order}", wait=0) as lock:
-                ship(database, order, lock.token)
+            locks.run_if_free(f"orders/{order}", functools.partial(ship, database, order))
         time.sleep(0.1)
 
 

@@ -23,8 +23,8 @@ class Telemetry:
         seconds = event.duration or 0
         match event.kind:
             case "wait":
-                refused = isinstance(event.error, stile_lock.NotGranted)
-                outcome = "not_granted" if refused else "error" if event.error else "granted"
+                busy = isinstance(event.error, stile_lock.NotGranted) and not event.error.unserved
+                outcome = "not_granted" if busy else "error" if event.error else "granted"
                 self.waits.record(seconds, {"outcome": outcome})
                 self.span(event, seconds, failed=outcome == "error")
             case "hold":
