@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,6 +30,22 @@ def node(stile_test_server: Server) -> Server:
 @pytest.fixture
 def stile_node(stile_test_server: Server) -> str:
     return stile_test_server.addresses
+
+
+@pytest.fixture(scope="session")
+def outage() -> Iterator[str]:
+    """The addresses of a cluster of which one node answers, and none is active."""
+    # pytest must be the first to import its plugin.
+    from stile_lock import Client, NoActive
+    from stile_lock.testing import Server
+
+    with Server(nodes=3, flags=["--replication=quorum"]) as cluster:
+        cluster.kill(1)
+        cluster.kill(0)
+        # At first the last node holds requests back, because it expects an election.
+        with Client(cluster.addresses, retry_for=2) as locks, pytest.raises(NoActive):
+            locks.acquire("door")
+        yield cluster.addresses
 
 
 @pytest.fixture(autouse=True)

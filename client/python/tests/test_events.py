@@ -7,6 +7,7 @@ import runpy
 import threading
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from opentelemetry.sdk.metrics import MeterProvider
@@ -104,6 +105,14 @@ def test_a_coroutine_is_no_hook() -> None:
         stile.AsyncClient("127.0.0.1:1", on_event=hook)
 
 
+@pytest.mark.parametrize(("unserved", "outcome"), [(False, "not_granted"), (True, "error")])
+def test_the_recipe_for_opentelemetry_tells_an_outage_from_a_busy_key(unserved: bool, outcome: str) -> None:
+    telemetry = runpy.run_path(str(Path(__file__).parents[1] / "examples" / "telemetry.py"))["Telemetry"]
+    hook = telemetry(mock.Mock(), mock.Mock())
+    hook(mock.Mock(kind="wait", duration=1, error=stile.NotGranted("not granted", unserved=unserved)))
+    hook.waits.record.assert_called_once_with(1, {"outcome": outcome})
+
+
 def test_the_recipe_for_opentelemetry(node: Server) -> None:
     reader, exporter, tracers = InMemoryMetricReader(), InMemorySpanExporter(), TracerProvider()
     tracers.add_span_processor(SimpleSpanProcessor(exporter))
@@ -116,7 +125,7 @@ def test_the_recipe_for_opentelemetry(node: Server) -> None:
 
     with stile.Client(node.addresses, retry_for=60, on_event=recipe(MeterProvider([reader]), tracers)) as locks:
         parent = tracers.get_tracer("test").start_as_current_span("request")
-        with parent as request, locks.lock("a"), pytest.raises(stile.NotGranted):
+        with parent as request, locks.lock("a"), pytest.raises(stile.NotGranted) as refusal:
             locks.acquire("a", wait=0.05)
         lock = locks.acquire("b")
         node.restart()
@@ -126,7 +135,8 @@ def test_the_recipe_for_opentelemetry(node: Server) -> None:
     with pytest.raises(stile.Closed):
         locks.acquire("c")
     waits = {point.attributes["outcome"]: point.count for point in points()["stile.wait.duration"]}
-    assert waits == {"granted": 2, "not_granted": 1, "error": 1}
+    late = refusal.value.unserved  # on a busy machine, the node's answer can come too late
+    assert waits == ({"granted": 2, "error": 2} if late else {"granted": 2, "not_granted": 1, "error": 1})
     assert [(point.count, point.attributes) for point in points()["stile.hold.duration"]] == [(2, {})]
     assert points()["stile.losses"][0].value == 1
     spans: Any = exporter.get_finished_spans()[:3]

@@ -4,25 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
-import shutil
 import sqlite3
-import subprocess
 import sys
-import tempfile
-import time
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Any
 
 import asyncpg
 import django.conf
 import django.db.transaction
 import psycopg
-import pymysql
 import pytest
 import sqlalchemy.ext.asyncio
 import sqlalchemy.orm
+from databases import DIALECTS, serve
 
 from stile_lock import fence
 
@@ -34,63 +28,15 @@ ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0;
 """
 
 
-def find(program: str) -> str:
-    path = [os.environ["PATH"], "/usr/sbin", *map(str, Path("/usr/lib/postgresql").glob("*/bin"))]
-    if found := shutil.which(program, path=os.pathsep.join(path)):
-        return found
-    assert not os.environ.get("CI"), f"{program} is missing: run `make test-deps`"
-    pytest.skip(f"{program} is missing: run `make test-deps`")
-
-
-@contextlib.contextmanager
-def database(init: str, serve: str, connect: Callable[[str], Any]) -> Iterator[Any]:
-    """Runs a server on a Unix socket in a temporary folder, for which {0} stands, and yields a connection."""
-
-    def start(command: str) -> subprocess.Popen[bytes]:
-        program, *arguments = command.format(folder).split()
-        return subprocess.Popen([find(program), *arguments], cwd=folder, user=user, env=os.environ | {"TMPDIR": folder})
-
-    user = "nobody" if os.getuid() == 0 else None  # the servers refuse to run as root
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder, contextlib.ExitStack() as cleanup:
-        if user:
-            shutil.chown(folder, user)
-        assert start(init).wait() == 0
-        server = cleanup.enter_context(start(serve))
-        cleanup.callback(server.terminate)
-        while True:
-            try:
-                connection = connect(folder)
-                break
-            except (psycopg.OperationalError, pymysql.OperationalError):
-                assert server.poll() is None
-                time.sleep(0.05)
-        cleanup.callback(connection.close)
-        yield connection
-
-
-@pytest.fixture(scope="module", params=["postgresql+psycopg", "sqlite", "mysql+pymysql"])
+@pytest.fixture(scope="module", params=DIALECTS)
 def dialect(request: pytest.FixtureRequest) -> Any:
     return request.param
 
 
 @pytest.fixture(scope="module")
 def server(dialect: str) -> Iterator[Any]:
-    if dialect == "sqlite":
-        with contextlib.closing(sqlite3.connect(":memory:")) as lite:
-            yield lite
-    elif dialect.startswith("postgresql"):
-        init = "initdb -D {0}/data -U postgres -A trust -E UTF8 --no-locale --no-sync"
-        serve = "postgres -D {0}/data -k {0} -F --listen_addresses="
-        with database(init, serve, lambda folder: psycopg.connect(host=folder, user="postgres")) as connection:
-            yield connection
-    else:
-        serve = "mariadbd --no-defaults --datadir={0}/data --socket={0}/sock --skip-networking --skip-grant-tables"
-        with database(
-            "mkdir -p {0}/data/test",
-            serve,
-            lambda folder: pymysql.connect(unix_socket=f"{folder}/sock", database="test"),
-        ) as connection:
-            yield connection
+    with serve(dialect) as connect, contextlib.closing(connect()) as connection:
+        yield connection
 
 
 @pytest.fixture

@@ -1,80 +1,286 @@
-"""The Python fragments of the patterns and the guides in docs/, as they stand there."""
+"""The Python fragments of the manual and the README, as they stand there, on a good day and on bad days."""
 
+import asyncio
+import contextlib
+import http.server
 import re
+import ssl
 import threading
 import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 import pytest
+import requests
+from recipes import ROOT, Work, WorkFailed, execute, recipe
+from test_direct import until
 
 import stile_lock
+from stile_lock.testing import Server
 
-DOCS = Path(__file__).parents[3] / "docs"
+SKIP = recipe("docs/patterns.md", "run_if_free")
+WAIT = recipe("docs/clients.md", "retry_later")
+LEASE = recipe("docs/clients.md", "import_batch")
+MARGIN = recipe("docs/fencing.md", "print_page")
+INVOICES = recipe("docs/cron-jobs.md", "send_invoice(")
+METHODS = recipe("client/python/README.md", "crawl()")
+IN_THREAD = recipe("client/python/README.md", "build_report")
+
+# Each of these does one piece of work under its key.
+FRAGMENTS = {
+    "connect": ("orders/42", recipe("docs/clients.md", "lock1,lock2,lock3").replace("import stile_lock as stile", "")),
+    "wait": ("orders/42", WAIT),
+    "lease": ("import", LEASE),
+    "skip": ("cleanup", SKIP),
+    "several": ("accounts/2", recipe("docs/patterns.md", "lock_all")),
+    "pass on": ("exports/7", recipe("docs/patterns.md", "# in the second process")),
+    "idempotency key": ("orders/42", recipe("docs/fencing.md", "Idempotency-Key")),
+    "margin": ("printer", MARGIN),
+    "max hold": ("report", recipe("docs/stuck-locks.md", "write_report")),
+    "from Redis": ("orders/42", recipe("docs/choosing.md", "blocking_timeout")),
+    "asyncio": ("orders/42", recipe("client/python/README.md", "await ship(")),
+    "in a thread": ("report", "async with stile.AsyncClient.from_env() as locks:\n" + re.sub("(?m)^", " ", IN_THREAD)),
+}
+fragments = pytest.mark.parametrize(("key", "code"), FRAGMENTS.values(), ids=FRAGMENTS)
 
 
-def examples(page: str) -> list[str]:
-    return re.findall(r"```python\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
+@pytest.fixture(scope="module")
+def shared_node() -> Iterator[Server]:
+    with Server() as node:
+        yield node
+
+
+def run(code: str, addresses: str, work: Work, retry_for: float = 60, **names: object) -> dict[str, Any]:
+    """Runs a fragment. All its clients connect to the addresses, and all functions of its reader are the work."""
+
+    def connect(_: object = None, **options: Any) -> stile_lock.Client:
+        return clients.enter_context(stile_lock.Client(addresses, retry_for=retry_for, **options))
+
+    def post(*_: object, **__: object) -> mock.Mock:
+        return mock.Mock(raise_for_status=work)
+
+    async def ship(*_: object, **__: object) -> None:
+        work()
+
+    module = mock.Mock(Client=connect, key_of=stile_lock.key_of)
+    module.AsyncClient.from_env = lambda: stile_lock.AsyncClient(addresses, retry_for=retry_for)
+    given: dict[str, object] = {"asyncio": asyncio, "contextlib": contextlib, "time": time}
+    given |= {"stile": module, "stile_lock": module, "r": mock.MagicMock(), "requests": mock.Mock(post=post)}
+    given |= dict.fromkeys("addresses order order_id payment url".split(), 42)
+    given |= dict.fromkeys("build_report cleanup export import_batch print_page transfer write_report".split(), work)
+    given |= {"ship": ship if "await" in code else work, "pages": [1], "unimported_batches": lambda: [1]}
+    with contextlib.ExitStack() as clients:
+        return execute(code, **given | {"locks": connect()} | names)
+
+
+@fragments
+@pytest.mark.parametrize(("day", "error"), [("good", None), ("fails", WorkFailed), ("lost", stile_lock.LeaseLost)])
+def test_a_fragment_reports_its_end_and_frees_its_key(
+    shared_node: Server, key: str, code: str, day: str, error: type[Exception] | None
+) -> None:
+    work = Work(shared_node, key, day)
+    with pytest.raises(error) if error else contextlib.nullcontext():
+        run(code, shared_node.addresses, work)
+    assert work.held == [True]
+    until(lambda: not shared_node.is_held(key))
+
+
+@fragments
+def test_a_fragment_does_no_work_beside_the_holder(shared_node: Server, key: str, code: str) -> None:
+    def waits() -> bool:
+        holder = rival.holder(key)
+        return holder is not None and holder.waiting == 1
+
+    work = Work(shared_node, key)
+    with ThreadPoolExecutor() as pool, stile_lock.Client(shared_node.addresses, retry_for=60) as rival:
+        with rival.lock(key):
+            running = pool.submit(run, code.replace("wait=5", "wait=60"), shared_node.addresses, work)
+            until(lambda: running.done() or waits())
+            assert not work.held
+        running.result()
+    assert work.held == ([] if code == SKIP else [True])
+
+
+@fragments
+def test_a_fragment_reports_an_outage(shared_node: Server, outage: str, key: str, code: str) -> None:
+    work = Work(shared_node, key)
+    # The wait ends first, so the error is NotGranted, as for a busy key.
+    hurried = code.replace("wait=5", "wait=0.02")
+    with pytest.raises((stile_lock.NotGranted, stile_lock.NoActive, stile_lock.NoConnection)):
+        run(hurried, outage, work, retry_for=0.1 if hurried == code else 60, retry_later=mock.Mock())
+    assert not work.held
+
+
+def test_an_order_whose_key_stays_busy_is_retried_later(node: Server) -> None:
+    retried: list[object] = []
+    work = Work(node, "orders/42")
+    with stile_lock.Client(node.addresses, retry_for=60) as rival, rival.lock("orders/42"):
+        run(WAIT.replace("wait=5", "wait=1"), node.addresses, work, retry_later=retried.append)
+    assert (work.held, retried) == ([], [42])
+
+
+def test_a_batch_that_has_failed_is_imported_by_the_next_run(node: Server) -> None:
+    def import_batch(batch: int) -> None:
+        if batch in damaged:
+            raise WorkFailed(damaged.pop())
+        waiting.remove(batch)
+
+    waiting, damaged = [1, 2, 3], [2]
+    names = {"import_batch": import_batch, "unimported_batches": waiting.copy}
+    with stile_lock.Client(node.addresses, retry_for=60) as locks:
+        with pytest.raises(WorkFailed):
+            execute(LEASE, locks=locks, **names)
+        assert waiting == [2, 3]
+        execute(LEASE, locks=locks, **names)
+    assert not waiting
+
+
+@pytest.mark.parametrize(("key", "code"), [("import", LEASE), ("printer", MARGIN), ("invoices", INVOICES)])
+def test_a_loop_stops_when_its_lock_is_lost(node: Server, key: str, code: str) -> None:
+    def step(*_: object, **__: object) -> None:
+        work()
+        holder = locks.holder(key)
+        assert holder, "a step has begun after the loss"
+        locks.release(key, holder.token)  # unlike a break, this tells the holder at once
+
+    work = Work(node, key)
+    names: dict[str, object] = dict.fromkeys(["import_batch", "print_page", "send_invoice"], step)
+    names |= {"pages": [1, 2], "unimported_batches": lambda: [1, 2], "customers_without_invoice": lambda: [1, 2]}
+    with stile_lock.Client(node.addresses, retry_for=60) as locks, pytest.raises((RuntimeError, stile_lock.LeaseLost)):
+        execute(code, locks=locks, time=time, **names)
+    assert work.held == [True]
+    assert not node.is_held(key)
+
+
+def test_each_customer_gets_one_invoice(node: Server, outage: str, capsys: pytest.CaptureFixture[str]) -> None:
+    def send_invoice(customer: str, fence: int) -> None:
+        if customer in refused:
+            raise WorkFailed(refused.pop())
+        sent[fence] = sent.get(fence, "") + customer
+
+    def without_invoice() -> list[str]:
+        return [customer for customer in customers if customer not in "".join(sent.values())]
+
+    def send_all(addresses: str, retry_for: float) -> Any:
+        with stile_lock.Client(addresses, name="ann", retry_for=retry_for) as locks:
+            names = execute(INVOICES, locks=locks, send_invoice=send_invoice, customers_without_invoice=without_invoice)
+        return names["result"].status
+
+    customers, refused = "abcd", ["c"]
+    sent: dict[int, str] = {}
+    with pytest.raises((stile_lock.NoActive, stile_lock.NoConnection)):
+        send_all(outage, 0.1)
+    with pytest.raises(WorkFailed):
+        send_all(node.addresses, 60)
+    statuses = [send_all(node.addresses, 60) for _ in range(3)]
+    assert list(sent.values()) == ["ab", "cd"]
+    assert statuses[0] == "ran"
+    assert statuses.count("ran") <= 2  # midnight may pass between two runs
+    assert capsys.readouterr().out.count("done by ann at ") == 3 - statuses.count("ran")
+
+
+@pytest.mark.parametrize(("read", "write", "edits"), [(200, 200, 1), (200, 412, 1), (503, 200, 0)])
+def test_a_conditional_write_reports_each_refusal(node: Server, read: int, write: int, edits: int) -> None:
+    class Store(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.answer(read)
+
+        def do_PUT(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            conditions.append(self.headers["If-Match"])
+            self.answer(write)
+
+        def answer(self, status: int) -> None:
+            self.send_response_only(status)
+            self.send_header("ETag", '"1"')
+            self.end_headers()
+
+    conditions: list[str] = []
+    succeeds = read == write
+    with (
+        http.server.HTTPServer(("127.0.0.1", 0), Store) as store,
+        stile_lock.Client(node.addresses, retry_for=60) as locks,
+    ):
+        threading.Thread(target=store.serve_forever, args=[0.01]).start()
+        names = {"locks": locks, "requests": requests, "url": f"http://127.0.0.1:{store.server_port}"}
+        try:
+            with contextlib.nullcontext() if succeeds else pytest.raises(requests.HTTPError):
+                execute(recipe("docs/fencing.md", "If-Match"), edit=lambda text: text + "new", **names)
+        finally:
+            store.shutdown()
+    assert conditions == ['"1"'] * edits
+    assert not node.is_held("settings")
+
+
+def test_the_tokens_of_the_fragments(node: Server) -> None:
+    store = mock.Mock()
+    tokens: dict[str, int] = {}
+    exported: list[int] = []
+    crawl = Work(node, "api")
+    with stile_lock.Client(node.addresses, retry_for=60) as locks:
+        execute(METHODS, locks=locks, crawl=crawl, transfer=tokens.update, store=store)["ship"](7)
+        assert crawl.held == [True]
+        assert tokens["accounts/1"] < tokens["accounts/2"] < store.write.call_args.kwargs["fence"]
+        names = execute(FRAGMENTS["pass on"][1], locks=locks, export=exported.append)
+        assert exported == [names["token"]]
+
+
+def test_the_options_of_the_fragments(node: Server, tmp_path: Path) -> None:
+    context = mock.Mock(create_default_context=lambda cafile: ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+    secret = tmp_path / "secret"
+    secret.write_text("open-sesame")
+    for code in [recipe("client/python/README.md", "retry_for=30"), recipe("docs/stuck-locks.md", "free_after_exit")]:
+        local = re.sub(r'"(lock1|10\.0\.0\.1),.*?"', repr(node.addresses), code)
+        assert local != code
+        execute(local, ssl=context, Path=lambda _: secret)["locks"].close()
+
+
+def test_the_tests_of_the_guide(stile_test_server: Server, stile_test_cluster: Server) -> None:
+    tests = execute(recipe("docs/testing.md", "def test_"))
+    tests["test_a_lost_lock_is_reported"](stile_test_server)
+    tests["test_a_lock_survives_a_failover"](stile_test_cluster)
 
 
 class Routed(Exception):
     pass
 
 
-def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
-    skip, several, watch, pass_on, _ = examples("patterns.md")
-    (lead,) = examples("leader-election.md")
-    (once,) = examples("cron-jobs.md")
-    led = threading.Event()
-    seen: list[object] = []
+def test_a_leader_goes_on_after_bad_days(node: Server, caplog: pytest.LogCaptureFixture) -> None:
+    def run_due_tasks(token: int) -> None:
+        terms.append(token)
+        if len(terms) == 1:
+            raise WorkFailed("the first term fails")
+        if len(terms) == 2:
+            locks.release("scheduler", token)
 
     def route_to(address: str | None) -> None:
         if address:
             raise Routed(address)
 
-    with stile_lock.Client(stile_node, name="ann") as locks:
-        names: dict[str, object] = {"locks": locks, "route_to": route_to, "run_due_tasks": lambda token: led.set()}
-        names["export"] = seen.append
-
-        cleaned: list[object] = []
-        with locks.lock("cleanup"):
-            exec(skip, names | {"cleanup": cleaned.append})
-        assert not cleaned
-        exec(skip, names | {"cleanup": cleaned.append})
-        assert len(cleaned) == 1
-
-        tokens: dict[str, int] = {}
-        exec(several, names | {"transfer": tokens.update})
-        assert tokens["accounts/1"] < tokens["accounts/2"]
-
+    terms: list[int] = []
+    node.kill()
+    with ThreadPoolExecutor() as pool, stile_lock.Client(node.addresses) as locks:
         # test_readme.py runs it as a process with a real signal. Here it gets this test's client.
         modules = {"signal": mock.Mock(), "stile_lock": mock.Mock(**{"Client.from_env.return_value": locks})}
-        leader = threading.Thread(target=exec, args=[lead, names | modules])
-        leader.start()
+        code = recipe("docs/leader-election.md", "locks.lead(")
+        leading = pool.submit(execute, code, run_due_tasks=run_due_tasks, **modules)
+        until(lambda: "cannot lead" in caplog.text)
+        assert not terms
+        node.start()
+        until(lambda: len(terms) >= 3)
         with pytest.raises(Routed, match=r"^10\.0\.0\.7:8080$"):
-            exec(watch, dict(names))
-        assert led.wait(60)
-
-        exec(pass_on, names)
-        assert seen.pop() == names["token"]
-        assert locks.holder("exports/7") is None
-
-        names |= {"customers": ["acme"], "send_invoice": lambda customer, fence: seen.append(fence)}
-        for _ in range(3):  # midnight may pass between two of them
-            exec(once, names)
-        skipped = capsys.readouterr().out.count("done by ann at ")
-        assert (len(seen), skipped) in [(1, 2), (2, 1)]
-        record = locks.holder("invoices")
-        assert record
-        assert seen[-1] == record.token
-    leader.join()
+            execute(recipe("docs/patterns.md", "locks.watch("), locks=locks, route_to=route_to)
+    leading.result()
+    assert terms[0] < terms[1] < terms[2]
+    assert "the first term fails" in caplog.text
 
 
-def test_back_end(stile_node: str) -> None:
+def test_back_end(stile_node: str, outage: str) -> None:
     def back_end(locks: stile_lock.Client) -> tuple[Any, Any]:
-        names: dict[str, Any] = {"locks": locks, "stile_lock": stile_lock}
-        exec(examples("patterns.md")[-1], names)
+        names = execute(recipe("docs/patterns.md", "def acquire("), locks=locks)
         return names["acquire"], names["release"]
 
     def patiently(acquire: Any, *arguments: object) -> Any:
@@ -87,7 +293,7 @@ def test_back_end(stile_node: str) -> None:
         return acquire(*arguments)
 
     def extend(locks: stile_lock.Client, key: str, ttl: float) -> None:
-        (call,) = re.findall(r"`(locks\.resume.*?)`", (DOCS / "patterns.md").read_text())
+        (call,) = re.findall(r"`(locks\.resume.*?)`", (ROOT / "docs/patterns.md").read_text())
         before, began = locks.holder(key), time.monotonic()
         time.sleep(0.1)
         exec(call, {"locks": locks, "key": key, "holder": before, "ttl": ttl})
@@ -109,5 +315,6 @@ def test_back_end(stile_node: str) -> None:
         with second.lock("user%20jos%C3%A9", wait=60, value="cid"):  # the TTL has ended bob's lock
             assert not release("user josé", "bob")
 
-    with stile_lock.Client("127.0.0.1:1") as unreachable, pytest.raises(stile_lock.StileError):
-        back_end(unreachable)[0]("user josé", "ann", 600)
+    for addresses in ["127.0.0.1:1", outage]:
+        with stile_lock.Client(addresses) as unserved, pytest.raises(stile_lock.StileError):
+            back_end(unserved)[0]("user josé", "ann", 600)

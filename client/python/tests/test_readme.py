@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
+import select
 import signal
 import socket
 import sqlite3
@@ -12,62 +12,110 @@ import subprocess
 import sys
 import textwrap
 import threading
+import urllib.error
 import urllib.request
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
+from recipes import recipe
 from test_direct import until
 from test_hosts import ENVIRONMENT
 
 import stile_lock as stile
 from stile_lock.testing import Server
 
+# A withdrawal of 13 or 14 loses its lock. With 13 the client learns that at once, and with 14 only at the release.
 MODELS = """
 from sqlalchemy import Column, Integer, create_engine, event, orm
+import stile_lock
 engine = create_engine("sqlite:///db")
 event.listen(engine, "connect", lambda connection, _: connection.execute("PRAGMA synchronous = OFF"))
 class Account(orm.declarative_base()):
     __tablename__ = "account"
     id = Column(Integer, primary_key=True)
     balance = Column(Integer)
+
+@event.listens_for(Account.balance, "set")
+def lose_the_lock(account, new, old, _):
+    if old - new in (13, 14):
+        import asyncio, bank
+        with stile_lock.Client.from_env() as rival:
+            key = f"account/{account.id}"
+            token = rival.holder(key).token
+            if old - new == 13:
+                asyncio.run(bank.locks.release(key, token))
+            else:
+                rival.release(key, token)
 """
 
 
-def example(having: str) -> str:
-    readme = (Path(__file__).parents[1] / "README.md").read_text()
-    (code,) = (code for code in re.findall(r"```python\n(.*?)```", readme, re.DOTALL) if having in code)
-    return str(code)
+NO_NODE = "127.0.0.1:1"
+
+
+def environment_for(addresses: str) -> dict[str, str]:
+    """On a busy machine, the first connection to a node can time out."""
+    patience = {} if addresses == NO_NODE else {"STILE_RETRY_FOR": "60s"}
+    return ENVIRONMENT | {"STILE_ADDRS": addresses} | patience
+
+
+@contextlib.contextmanager
+def bank(addresses: str, folder: Path) -> Iterator[Callable[[int], int]]:
+    """Runs the application for FastAPI, and yields a function that withdraws an amount from an account of 100."""
+
+    def withdraw(amount: int) -> int:
+        url = f"http://127.0.0.1:{port}/accounts/7/withdraw?amount={amount}"
+        with urllib.request.urlopen(url, b"", 100) as answer:
+            return int(answer.read())
+
+    (folder / "models.py").write_text(MODELS)
+    (folder / "bank.py").write_text(recipe("client/python/README.md", "FastAPI()"))
+    with contextlib.closing(sqlite3.connect(folder / "db")) as db, db:
+        db.execute("CREATE TABLE IF NOT EXISTS account (id INT PRIMARY KEY, balance INT CHECK (balance >= 0))")
+        db.execute("REPLACE INTO account VALUES (7, 100)")
+    with socket.create_server(("127.0.0.1", 0), backlog=200) as listener:
+        port, fd = listener.getsockname()[1], listener.fileno()
+        command = [sys.executable, "-m", "uvicorn", "bank:app", f"--fd={fd}", "--log-level=warning"]
+        web = subprocess.Popen(command, cwd=folder, env=environment_for(addresses), pass_fds=[fd])
+    try:
+        yield withdraw
+    finally:
+        web.kill()
+        web.wait()
 
 
 def test_fastapi_serves_more_requests_for_a_key_than_it_has_threads(node: Server, tmp_path: Path) -> None:
-    def withdraw(_: int) -> int:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/accounts/7/withdraw?amount=1", b"", 100) as answer:
-            return int(answer.read())
-
     def all_wait() -> bool:
         holder = locks.holder("account/7")
         return holder is not None and holder.waiting == 100
 
-    (tmp_path / "models.py").write_text(MODELS)
-    (tmp_path / "bank.py").write_text(example("FastAPI()"))
-    with contextlib.closing(sqlite3.connect(tmp_path / "db")) as db:
-        db.executescript("CREATE TABLE account (id INT PRIMARY KEY, balance INT); INSERT INTO account VALUES (7, 100)")
-    with socket.create_server(("127.0.0.1", 0), backlog=200) as listener:
-        port, fd = listener.getsockname()[1], listener.fileno()
-        command = [sys.executable, "-m", "uvicorn", "bank:app", f"--fd={fd}", "--log-level=warning"]
-        environment = ENVIRONMENT | {"STILE_ADDRS": node.addresses, "STILE_RETRY_FOR": "60s"}
-        web = subprocess.Popen(command, cwd=tmp_path, env=environment, pass_fds=[fd])
-    with ThreadPoolExecutor(100) as pool, stile.Client(node.addresses, retry_for=60) as locks:
-        try:
-            with locks.lock("account/7"):
-                balances = pool.map(withdraw, range(100))
-                until(all_wait)
-            assert sorted(balances) == list(range(100))
-        finally:
-            web.kill()
-            web.wait()
+    with (
+        ThreadPoolExecutor(100) as pool,
+        stile.Client(node.addresses, retry_for=60) as locks,
+        bank(node.addresses, tmp_path) as withdraw,
+    ):
+        with locks.lock("account/7"):
+            balances = pool.map(withdraw, [1] * 100)
+            until(all_wait)
+        assert sorted(balances) == list(range(100))
+
+
+def test_fastapi_reports_each_failure(node: Server, tmp_path: Path) -> None:
+    def assert_fails(amount: int) -> None:
+        with pytest.raises(urllib.error.HTTPError, match="500") as failure:
+            withdraw(amount)
+        failure.value.close()
+
+    with bank(node.addresses, tmp_path) as withdraw:
+        assert_fails(500)  # the database refuses the commit
+        assert not node.is_held("account/7")
+        assert_fails(13)
+        assert withdraw(10) == 90
+        assert_fails(14)
+    with bank(NO_NODE, tmp_path) as withdraw:
+        assert_fails(1)
 
 
 def test_a_block_outlasts_its_thread_although_it_is_cancelled_twice(node: Server) -> None:
@@ -78,7 +126,8 @@ def test_a_block_outlasts_its_thread_although_it_is_cancelled_twice(node: Server
     async def main() -> None:
         async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
             names: dict[str, Any] = {"asyncio": asyncio, "contextlib": contextlib, "build_report": build_report}
-            exec(f"async def report(locks):\n{textwrap.indent(example('build_report'), ' ')}", names)
+            code = recipe("client/python/README.md", "build_report")
+            exec(f"async def report(locks):\n{textwrap.indent(code, ' ')}", names)
             task = asyncio.create_task(names["report"](locks))
             assert await asyncio.to_thread(began.wait, 60)
         task.cancel()  # as asyncio.run does
@@ -117,17 +166,15 @@ def run_due_tasks(token):
         os.read(0, 1)
 """
 
-
-def leader_of_the_manual() -> str:
-    page = (Path(__file__).parents[3] / "docs" / "leader-election.md").read_text()
-    (code,) = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
-    return f"import signal, sys, stile_lock\nfrom importer import run_due_tasks\n{code}"
+WORKER = recipe("client/python/README.md", "# worker.py")
+ASYNC_WORKER = recipe("client/python/README.md", "# async_worker.py")
+LEADER = recipe("docs/leader-election.md", "locks.lead(")
 
 
 def test_the_shutdowns_keep_the_lock_for_work_that_outlasts_its_lease(tmp_path: Path) -> None:
     def shut_down(code: str, key: str) -> None:
         with Server(flags=[f"--default-lease={lease}s"]) as node, stile.Client(node.addresses, retry_for=60) as rival:
-            environment = ENVIRONMENT | {"STILE_ADDRS": node.addresses, "STILE_RETRY_FOR": "60s"}
+            environment = environment_for(node.addresses)
             command, pipe = [sys.executable, "-c", code], subprocess.PIPE
             with subprocess.Popen(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe) as worker:
                 assert worker.stdin
@@ -145,6 +192,54 @@ def test_the_shutdowns_keep_the_lock_for_work_that_outlasts_its_lease(tmp_path: 
 
     lease = 2
     (tmp_path / "importer.py").write_text(IMPORTER)
-    programs = [example("# worker.py"), example("# async_worker.py"), leader_of_the_manual()]
+    programs = [WORKER, ASYNC_WORKER, f"import signal, sys, stile_lock\nfrom importer import run_due_tasks\n{LEADER}"]
     with ThreadPoolExecutor(len(programs)) as pool:
         list(pool.map(shut_down, programs, ["import", "import", "scheduler"]))
+
+
+# The variable DAY says what happens to the first batch.
+UNLUCKY_IMPORTER = """
+import os, time, stile_lock
+def import_next_batch():
+    print("working", flush=True)
+    if os.environ["DAY"] == "fails":
+        raise OSError("the batch is damaged")
+    with stile_lock.Client.from_env() as rival:
+        if holder := rival.holder("import"):
+            rival.release("import", holder.token)
+    time.sleep(0.1)
+async def import_batches():
+    import_next_batch()
+"""
+
+
+@contextlib.contextmanager
+def unlucky_worker(code: str, folder: Path, addresses: str, day: str) -> Iterator[subprocess.Popen[str]]:
+    (folder / "importer.py").write_text(UNLUCKY_IMPORTER)
+    environment = environment_for(addresses) | {"DAY": day}
+    command, pipe = [sys.executable, "-c", code.replace("wait=5", "wait=0.2")], subprocess.PIPE
+    with subprocess.Popen(command, cwd=folder, env=environment, stdout=pipe, stderr=pipe, text=True) as worker:
+        try:
+            yield worker
+        finally:
+            worker.kill()
+
+
+@pytest.mark.parametrize("code", [WORKER, ASYNC_WORKER], ids=["threads", "asyncio"])
+@pytest.mark.parametrize(("day", "error"), [("fails", "OSError"), ("lost", "LeaseLost"), ("no node", "NoConnection")])
+def test_a_worker_ends_with_its_error(code: str, day: str, error: str, tmp_path: Path) -> None:
+    with Server(flags=["--default-lease=2s"]) as node:
+        addresses = NO_NODE if day == "no node" else node.addresses
+        with unlucky_worker(code, tmp_path, addresses, day) as worker:
+            output, errors = worker.communicate(timeout=60)
+        assert worker.returncode == 1
+        assert error in errors.splitlines()[-1]
+        assert ("working" in output) == (day != "no node")
+        assert not node.is_held("import")
+
+
+def test_the_worker_tells_of_an_outage(outage: str, tmp_path: Path) -> None:
+    with unlucky_worker(WORKER, tmp_path, outage, "fails") as worker:
+        assert worker.stderr
+        assert select.select([worker.stderr], [], [], 30)[0], "the worker says nothing"
+        assert worker.stderr.readline().startswith("WARNING:root:acquire 'import'")
