@@ -70,7 +70,8 @@ public final class OpenTelemetryHook implements Consumer<StileEvent> {
     if (event.error() == null) {
       return "granted";
     }
-    return event.error() instanceof NotGrantedException ? "not_granted" : "error";
+    boolean isBusy = event.error() instanceof NotGrantedException e && !e.isUnserved();
+    return isBusy ? "not_granted" : "error";
   }
 
   private void span(String name, StileEvent event) {

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.within;
 
+import io.github.stilelock.testing.Manual;
 import io.github.stilelock.testing.TestServer;
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.api.common.Attributes;
@@ -14,13 +15,12 @@ import io.opentelemetry.context.Scope;
 import io.opentelemetry.sdk.metrics.data.MetricData;
 import io.opentelemetry.sdk.testing.junit5.OpenTelemetryExtension;
 import io.opentelemetry.sdk.trace.data.SpanData;
-import java.net.URL;
-import java.net.URLClassLoader;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.function.Consumer;
-import java.util.spi.ToolProvider;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
@@ -29,9 +29,17 @@ import org.junit.jupiter.api.io.TempDir;
 class OpenTelemetryTest {
   @RegisterExtension static final OpenTelemetryExtension SDK = OpenTelemetryExtension.create();
 
+  private static Class<?> example;
+
+  @BeforeAll
+  static void compile(@TempDir Path classes) throws Exception {
+    String source = Files.readString(Path.of("../examples/OpenTelemetryHook.java"));
+    example = Manual.compile(classes, "OpenTelemetryHook", source);
+  }
+
   @Test
-  void recipeRecordsMetricsAndSpans(@TempDir Path classes) throws Exception {
-    Consumer<StileEvent> hook = compileRecipe(classes);
+  void recipeRecordsMetricsAndSpans() throws Exception {
+    Consumer<StileEvent> hook = newHook();
     Span parent = SDK.getOpenTelemetry().getTracer("test").spanBuilder("order").startSpan();
     Scope scope = parent.makeCurrent();
     try (scope;
@@ -76,22 +84,33 @@ class OpenTelemetryTest {
         .isCloseTo(hold.getSum(), within(1e-6));
   }
 
+  @Test
+  void outageIsAnErrorAndNoBusyKey() throws Exception {
+    try (TestServer node = new TestServer();
+        Stile locks =
+            Stile.builder(node.addresses())
+                .retryFor(WithServer.HOUR)
+                .onEvent(newHook())
+                .connect()) {
+      node.kill(0);
+      assertThatThrownBy(() -> locks.acquire("door", Duration.ofMillis(50)))
+          .isInstanceOf(NotGrantedException.class);
+    }
+    assertThat(metric("stile.wait.duration").getHistogramData().getPoints())
+        .map(point -> point.getAttributes().get(stringKey("outcome")))
+        .containsExactly("error");
+    assertThat(SDK.getSpans())
+        .map(span -> span.getStatus().getStatusCode())
+        .containsExactly(StatusCode.ERROR);
+  }
+
   private static MetricData metric(String name) {
     return SDK.getMetrics().stream().filter(m -> m.getName().equals(name)).findAny().orElseThrow();
   }
 
   @SuppressWarnings("unchecked")
-  private static Consumer<StileEvent> compileRecipe(Path classes) throws Exception {
-    String path = System.getProperty("java.class.path");
-    String[] arguments = {
-      "-proc:none", "-cp", path, "-d", classes.toString(), "../examples/OpenTelemetryHook.java"
-    };
-    assertThat(ToolProvider.findFirst("javac").orElseThrow().run(System.out, System.err, arguments))
-        .isZero();
+  private static Consumer<StileEvent> newHook() throws Exception {
     return (Consumer<StileEvent>)
-        new URLClassLoader(new URL[] {classes.toUri().toURL()}, Stile.class.getClassLoader())
-            .loadClass("OpenTelemetryHook")
-            .getConstructor(OpenTelemetry.class)
-            .newInstance(SDK.getOpenTelemetry());
+        example.getConstructor(OpenTelemetry.class).newInstance(SDK.getOpenTelemetry());
   }
 }
