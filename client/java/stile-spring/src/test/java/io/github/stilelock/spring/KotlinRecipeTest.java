@@ -1,5 +1,6 @@
 package io.github.stilelock.spring;
 
+import static io.github.stilelock.testing.Manual.recipe;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -41,7 +42,8 @@ class KotlinRecipeTest extends Recipe {
   @BeforeAll
   static void compile() throws Exception {
     Path file = directory.resolve("Shipping.kt");
-    Files.writeString(file, SOURCE.formatted(readme("kotlin")));
+    String ship = recipe("client/java/README.md", "suspend fun ship");
+    Files.writeString(file, SOURCE.formatted(ship));
     String classPath = System.getProperty("java.class.path");
     Process compiler =
         new ProcessBuilder(

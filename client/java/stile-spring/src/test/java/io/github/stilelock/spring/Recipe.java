@@ -4,12 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.testing.TestServer;
-import java.io.IOException;
 import java.net.URL;
 import java.net.URLClassLoader;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Collections;
@@ -18,7 +18,6 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.LongFunction;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -57,6 +56,7 @@ public abstract class Recipe {
     private final CompletableFuture<Void> resumed = new CompletableFuture<>();
     private volatile String pauseAt = "";
     private volatile boolean fails;
+    private volatile boolean commitFails;
 
     Orders() {}
 
@@ -72,7 +72,8 @@ public abstract class Recipe {
 
     @Override
     public Mono<Void> commit(ReactiveTransaction transaction) {
-      return step("commit");
+      return step("commit")
+          .then(commitFails ? Mono.error(new ArithmeticException()) : Mono.empty());
     }
 
     @Override
@@ -99,26 +100,19 @@ public abstract class Recipe {
   /** Returns the directory of the compiled class {@code Shipping}. */
   abstract Path classes();
 
-  /** Returns the block of README.md that has the method {@code ship} in a language. */
-  static String readme(String language) throws IOException {
-    return Stream.of(Files.readString(Path.of("../README.md")).split("```"))
-        .filter(block -> block.startsWith(language + "\n") && block.contains("callLockedAsync"))
-        .filter(block -> block.contains(" ship("))
-        .findFirst()
-        .orElseThrow()
-        .substring(language.length());
-  }
-
   @BeforeEach
-  @SuppressWarnings("unchecked")
   void load() throws Exception {
     loader = new URLClassLoader(new URL[] {classes().toUri().toURL()});
-    ship =
-        (LongFunction<Mono<Long>>)
-            loader
-                .loadClass("Shipping")
-                .getConstructors()[0]
-                .newInstance(locks, orders, TransactionalOperator.create(orders));
+    ship = shipWith(locks);
+  }
+
+  @SuppressWarnings("unchecked")
+  private LongFunction<Mono<Long>> shipWith(Stile client) throws Exception {
+    return (LongFunction<Mono<Long>>)
+        loader
+            .loadClass("Shipping")
+            .getConstructors()[0]
+            .newInstance(client, orders, TransactionalOperator.create(orders));
   }
 
   private void awaitWaiters(int count) {
@@ -152,6 +146,35 @@ public abstract class Recipe {
     assertThatThrownBy(call::join).hasCauseInstanceOf(ArithmeticException.class);
     assertThat(orders.steps).containsExactly("begin", "work", "rollback");
     await().atMost(PATIENCE).until(() -> !node.isHeld(KEY));
+  }
+
+  @Test
+  void failedCommitReachesTheCallerAndTheNextCallSucceeds() {
+    orders.commitFails = true;
+    assertThatThrownBy(() -> ship.apply(7).block(PATIENCE)).isInstanceOf(ArithmeticException.class);
+    orders.commitFails = false;
+    assertThat(ship.apply(7).block(PATIENCE)).isPositive();
+    assertThat(node.isHeld(KEY)).isFalse();
+  }
+
+  @Test
+  void lostLockReachesTheCaller() throws Exception {
+    orders.pauseAt = "work";
+    CompletableFuture<Long> call = ship.apply(7).toFuture();
+    orders.paused.get();
+    node.breakLock(KEY);
+    orders.resumed.complete(null);
+    assertThatThrownBy(call::join).hasCauseInstanceOf(LeaseLostException.class);
+  }
+
+  @Test
+  void outageReachesTheCallerAndNoTransactionBegins() throws Exception {
+    node.kill(0);
+    try (Stile impatient = Stile.connect(node.addresses())) {
+      Mono<Long> call = shipWith(impatient).apply(7);
+      assertThatThrownBy(() -> call.block(PATIENCE)).isInstanceOf(NoConnectionException.class);
+    }
+    assertThat(orders.steps).isEmpty();
   }
 
   @Test

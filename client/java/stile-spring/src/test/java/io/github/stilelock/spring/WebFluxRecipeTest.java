@@ -1,11 +1,9 @@
 package io.github.stilelock.spring;
 
-import static org.assertj.core.api.Assertions.assertThat;
+import static io.github.stilelock.testing.Manual.recipe;
 
-import java.io.IOException;
-import java.nio.file.Files;
+import io.github.stilelock.testing.Manual;
 import java.nio.file.Path;
-import javax.tools.ToolProvider;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -28,12 +26,9 @@ class WebFluxRecipeTest extends Recipe {
   @TempDir private static Path directory;
 
   @BeforeAll
-  static void compile() throws IOException {
-    Path file = directory.resolve("Shipping.java");
-    Files.writeString(file, SOURCE.formatted(readme("java")));
-    int status =
-        ToolProvider.getSystemJavaCompiler().run(null, null, null, "-proc:none", file.toString());
-    assertThat(status).isZero();
+  static void compile() throws Exception {
+    String ship = recipe("client/java/README.md", "Mono<Long> ship");
+    Manual.compile(directory, "Shipping", SOURCE.formatted(ship));
   }
 
   @Override

@@ -1,20 +1,25 @@
 package io.github.stilelock.tools;
 
+import static io.github.stilelock.testing.Manual.recipe;
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.Stile;
+import io.github.stilelock.testing.Manual;
 import io.github.stilelock.testing.TestServer;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -29,9 +34,17 @@ class InstallIT {
   private static final String QUICK_START = "-XX:TieredStopAtLevel=1";
   private static final Duration LEASE = Duration.ofSeconds(2);
 
+  @TempDir static Path workerClasses;
   @TempDir Path project;
   @AutoClose private TestServer node = new TestServer();
+  private String retryFor = "1m";
   private final List<Process> processes = new CopyOnWriteArrayList<>();
+
+  @BeforeAll
+  static void compileWorker() throws Exception {
+    String worker = recipe("client/java/README.md", "class Worker");
+    Manual.compile(workerClasses, "Worker", worker + resource("Reports.java"));
+  }
 
   @AfterEach
   void stopProcesses() {
@@ -47,10 +60,12 @@ class InstallIT {
         "settings.xml",
         resource("settings.xml")
             .formatted(Path.of(System.getProperty("maven.repository")).toUri()));
-    String client = firstInReadme("xml").strip().lines().findFirst().orElseThrow();
+    String client =
+        recipe("client/java/README.md", "<dependency>").lines().findFirst().orElseThrow();
+    String program = recipe("client/java/README.md", "public class First");
     write("pom.xml", resource("empty-pom.xml").formatted(client));
     write("src/main/java/module-info.java", "module app { requires io.github.stilelock; }");
-    write("src/main/java/app/First.java", "package app;" + firstInReadme("java"));
+    write("src/main/java/app/First.java", "package app;" + program);
 
     String compile =
         "org.apache.maven.plugins:maven-compiler-plugin:%s:compile"
@@ -80,16 +95,33 @@ class InstallIT {
   }
 
   @Test
+  void leaderExampleReportsAnOutageAndALossAndLeadsAgain() throws Exception {
+    node.close();
+    node = new TestServer("--default-lease=" + LEASE.toSeconds() + "s");
+    node.kill(0);
+    Process leader =
+        start(
+            JAVA,
+            QUICK_START,
+            "-cp",
+            JAR.toString(),
+            ROOT + "/examples/Leader.java",
+            node.addresses());
+    assertThat(leader.inputReader().lines().takeWhile(said -> !said.contains("cannot lead")))
+        .noneMatch(said -> said.startsWith("leading"));
+    node.start(0);
+    long term = awaitTerm(leader);
+    node.breakLock("scheduler");
+    assertThat(leader.inputReader().lines().anyMatch(said -> said.contains("leadership ended")))
+        .isTrue();
+    assertThat(awaitTerm(leader)).isGreaterThan(term);
+  }
+
+  @Test
   void readmeShutdownKeepsTheLockUntilTheWorkHasStopped() throws Exception {
     node.close();
     node = new TestServer("--default-lease=" + LEASE.toSeconds() + "s");
-    String worker =
-        Stream.of(Files.readString(ROOT.resolve("README.md")).split("```(java)?"))
-            .filter(block -> block.contains("class Worker"))
-            .findFirst()
-            .orElseThrow();
-    write("Worker.java", worker + resource("Reports.java"));
-    Process process = start(JAVA, QUICK_START, "-cp", JAR.toString(), "Worker.java");
+    Process process = startWorker();
     assertThat(process.inputReader().readLine()).isEqualTo("working");
     process.toHandle().destroy(); // Process.destroy would also close the input.
     assertThat(process.inputReader().readLine()).isEqualTo("stopping");
@@ -101,6 +133,63 @@ class InstallIT {
     assertThat(process.inputReader().lines()).containsExactly("stopped");
     process.waitFor();
     assertThat(node.isHeld("reports")).isFalse();
+  }
+
+  @Test
+  void readmeWorkerReportsFailedWork() throws Exception {
+    Process worker = startWorker("-Dwork.millis=0");
+    failWork(worker);
+    assertThat(failureOf(worker)).containsOnlyOnce("working").contains("the report has failed");
+    assertThat(node.isHeld("reports")).isFalse();
+  }
+
+  @Test
+  void readmeWorkerReportsWorkThatFailsDuringTheShutdown() throws Exception {
+    Process worker = startWorker();
+    assertThat(worker.inputReader().readLine()).isEqualTo("working");
+    worker.toHandle().destroy();
+    failWork(worker);
+    assertThat(failureOf(worker)).contains("the report has failed");
+    assertThat(node.isHeld("reports")).isFalse();
+  }
+
+  @Test
+  void readmeWorkerStopsWhileItWaitsForABusyKey() throws Exception {
+    try (Stile rival = Stile.builder(node.addresses()).retryFor(Duration.ofMinutes(1)).connect()) {
+      rival.runLocked(
+          "reports",
+          lock -> {
+            Process worker = startWorker();
+            await()
+                .atMost(Duration.ofMinutes(1))
+                .until(() -> rival.holder("reports").orElseThrow().waiting().orElseThrow() == 1);
+            worker.toHandle().destroy();
+            assertThat(failureOf(worker)).isEmpty();
+          });
+    }
+    assertThat(node.isHeld("reports")).isFalse();
+  }
+
+  @Test
+  void readmeWorkerStopsItsWorkAndReportsALostLock() throws Exception {
+    node.close();
+    node = new TestServer("--default-lease=" + LEASE.toSeconds() + "s");
+    Process worker = startWorker();
+    worker.getOutputStream().close();
+    assertThat(worker.inputReader().readLine()).isEqualTo("working");
+    node.breakLock("reports");
+    assertThat(failureOf(worker))
+        .contains("stopped", "LeaseLostException")
+        .doesNotContain("working");
+  }
+
+  @Test
+  void readmeWorkerReportsAnOutage() throws Exception {
+    node.kill(0);
+    retryFor = "100ms";
+    assertThat(failureOf(startWorker()))
+        .contains("NoConnectionException")
+        .doesNotContain("working");
   }
 
   @Test
@@ -144,8 +233,25 @@ class InstallIT {
     return Files.readString(Path.of("src/test/resources", name));
   }
 
-  private static String firstInReadme(String language) throws IOException {
-    return Files.readString(ROOT.resolve("README.md")).split("```" + language)[1].split("```")[0];
+  private Process startWorker(String... options) throws IOException {
+    var command = new ArrayList<>(List.of(JAVA, QUICK_START));
+    command.addAll(List.of(options));
+    command.addAll(List.of("-cp", JAR + File.pathSeparator + workerClasses, "Worker"));
+    return start(command.toArray(String[]::new));
+  }
+
+  /** Makes the worker's work fail at its end. */
+  private static void failWork(Process worker) throws IOException {
+    try (var input = worker.outputWriter()) {
+      input.write("fail");
+    }
+  }
+
+  /** Returns the remaining output of a process that must not succeed. */
+  private static String failureOf(Process process) throws InterruptedException {
+    String output = process.inputReader().lines().collect(joining("\n"));
+    assertThat(process.waitFor()).as(output).isNotZero();
+    return output;
   }
 
   private Process start(String... command) throws IOException {
@@ -153,7 +259,7 @@ class InstallIT {
     builder.environment().put("MAVEN_OPTS", QUICK_START);
     builder.environment().keySet().removeIf(name -> name.startsWith("STILE_"));
     builder.environment().put("STILE_ADDRS", node.addresses());
-    builder.environment().put("STILE_RETRY_FOR", "1m");
+    builder.environment().put("STILE_RETRY_FOR", retryFor);
     Process process = builder.start();
     processes.add(process);
     return process;
