@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { connect, type Lock, NotGrantedError } from "stile-lock";
+import { connect, type Lock } from "stile-lock";
 import { update } from "stile-lock/fence";
 
 const [, , address = "127.0.0.1:5625", connectionString] = process.argv;
@@ -27,14 +27,8 @@ const openJobs = async () => (await database.query("SELECT id FROM jobs WHERE re
 
 for (let jobs = await openJobs(); jobs.length > 0; jobs = await openJobs()) {
 	for (const { id } of jobs) {
-		try {
-			await locks.lock(`jobs/${id}`, (lock) => handle(id, lock), { waitMs: 0 });
-		} catch (error) {
-			// Skip a job that another worker has. If that worker dies, a later pass handles it.
-			if (!(error instanceof NotGrantedError)) {
-				throw error;
-			}
-		}
+		// Skip a job that another worker has. If that worker dies, a later pass handles it.
+		await locks.runIfFree(`jobs/${id}`, (lock) => handle(id, lock));
 	}
 	await sleep(100);
 }
