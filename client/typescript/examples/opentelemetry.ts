@@ -29,7 +29,8 @@ export function openTelemetry(): (event: StileEvent) => void {
 	return (event) => {
 		switch (event.kind) {
 			case "wait": {
-				const outcome = event.token ? "granted" : event.error instanceof NotGrantedError ? "not_granted" : "error";
+				const isBusy = event.error instanceof NotGrantedError && !event.error.unserved;
+				const outcome = event.token ? "granted" : isBusy ? "not_granted" : "error";
 				waits.record(event.durationMs / 1000, { outcome });
 				span("stile.wait", event, outcome === "error" ? String(event.error) : undefined);
 				break;

@@ -130,8 +130,11 @@ test("the recipe gives OpenTelemetry its metrics, and spans under the caller's",
 
 	const parent = await trace.getTracer("test").startActiveSpan("request", async (span) => {
 		const lock = await world.locks.acquire("door");
-		await assert.rejects(world.locks.acquire("door", { waitMs: 20 }), NotGrantedError);
+		// Unlike a short wait, this call waits for its answer, so a slow machine does not look like an outage.
+		assert.deepEqual(await world.locks.runIfFree("door", () => {}), { outcome: "busy" });
+		await sleep(20);
 		await assert.rejects(world.locks.acquire("door", { signal: AbortSignal.abort() }));
+		onEvent({ kind: "wait", key: "door", durationMs: 5, error: new NotGrantedError("no node serves", false, true) });
 		world.server.breakLock("door");
 		await assert.rejects(lock.keep(), LeaseLostError);
 		return span.spanContext().spanId;
@@ -140,7 +143,7 @@ test("the recipe gives OpenTelemetry its metrics, and spans under the caller's",
 	await meters.shutdown();
 
 	const seen = spans.getFinishedSpans();
-	assert.deepEqual(seen.map(({ name }) => name).sort(), ["stile.hold", "stile.wait", "stile.wait", "stile.wait"]);
+	assert.deepEqual(seen.map(({ name }) => name).sort(), ["stile.hold", "stile.wait", "stile.wait", "stile.wait", "stile.wait"]);
 	for (const { attributes, parentSpanContext } of seen) {
 		assert.deepEqual([attributes, parentSpanContext?.spanId], [{ "stile.key": "door" }, parent]);
 	}
@@ -151,7 +154,7 @@ test("the recipe gives OpenTelemetry its metrics, and spans under the caller's",
 	assert.deepEqual(points, [
 		["stile.wait.duration", { outcome: "granted" }, 1],
 		["stile.wait.duration", { outcome: "not_granted" }, 1],
-		["stile.wait.duration", { outcome: "error" }, 1],
+		["stile.wait.duration", { outcome: "error" }, 2],
 		["stile.hold.duration", {}, 1],
 		["stile.losses", {}, 1],
 		["stile.reconnects", {}, 1],
