@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import * as net from "node:net";
 import { createInterface } from "node:readline";
 import { describe, type TestContext, test } from "node:test";
@@ -10,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { connect, LeaseLostError, NotGrantedError } from "../src/index.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
+import { recipe } from "./recipe.js";
 
 const skip = process.platform !== "linux" && "only a server on Linux offers the profile exit";
 const PATIENT = { connectTimeoutMs: 30_000, retryForMs: 60_000 };
@@ -159,10 +159,9 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 	test("the README's worker keeps its lock for work that outlasts the lease", async (t) => {
 		await using server = await startRealServer({ flags: ["--default-lease=2s"] });
 		await using rival = connect(server.addresses, PATIENT);
-		const readme = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
 		const importer = `import { once } from "node:events";
 			const importNextBatch = () => { console.log("working"); return once(process.stdin.resume(), "end"); };`;
-		const code = (/### Shutting down.*?```js\n(.*?)```/s.exec(readme)?.[1] ?? "")
+		const code = recipe("client/typescript/README.md", "importNextBatch")
 			.replace(/import .*importer.*/, importer)
 			.replace("stile-lock", new URL("../src/index.js", import.meta.url).href);
 		const env = { STILE_ADDRS: server.addresses.join(), STILE_RETRY_FOR: "60s" };

@@ -5,12 +5,60 @@ import mysql from "mysql2/promise";
 import sqlite from "node-sqlite3-wasm";
 import type pg from "pg";
 import { type SqliteDatabase, StaleTokenError, update } from "../src/fence.js";
+import { connect } from "../src/index.js";
+import { startTestServer } from "../src/testing.js";
 import { skip as noMariadb, startMariadb } from "./mariadb.js";
 import { skip, startPostgres } from "./postgres.js";
+import { recipe } from "./recipe.js";
 
 const TOKEN = 2n ** 62n;
 
-test("a row refuses a token that is lower than the greatest it has seen", () => {
+/** Runs the README's recipe on a table with the columns that the recipe names. `rows` runs a statement in `db`. */
+async function checkRecipe(db: unknown, rows: (sql: string) => unknown, isMysql = false): Promise<void> {
+	const code = recipe("client/typescript/README.md", "shuts out earlier holders");
+	const columns = code.match(/ALTER TABLE.*/g)?.filter((sql) => isMysql || !sql.includes("only MySQL")) ?? [];
+	const table = ["DROP TABLE doc", "CREATE TABLE doc (id INTEGER, body TEXT)", "INSERT INTO doc VALUES (7, 'old')"];
+	for (const sql of [...table, ...columns]) {
+		await rows(sql);
+	}
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const body = async () => ((await rows("SELECT body FROM doc")) as { body: string }[])[0]?.body;
+	const program = new Function(
+		"update",
+		"locks",
+		"db",
+		"read",
+		"edit",
+		`return (async () => {${code.replace(/^import .*/m, "")}})()`,
+	);
+	const append = (word: string, read = body) => program(update, locks, db, read, (old: string) => `${old} ${word}`);
+	await assert.rejects(
+		append("failed", () => Promise.reject(new Error("the read failed"))),
+		/the read failed/,
+	);
+	await append("repeated");
+	// The paused holder goes on between the next holder's read and write.
+	let next: Promise<void> | undefined;
+	const paused: Promise<void> = append("stale", async () => {
+		const old = await body();
+		server.breakLock("doc/7");
+		await new Promise<void>((goOn) => {
+			next = append("next", async () => {
+				const current = await body();
+				goOn();
+				await paused.catch(() => {});
+				return current;
+			});
+		});
+		return old;
+	});
+	await assert.rejects(paused, StaleTokenError);
+	await next;
+	assert.equal(await body(), "old repeated next");
+}
+
+test("a row refuses a token that is lower than the greatest it has seen", async () => {
 	const db = new sqlite.Database();
 	db.exec("CREATE TABLE doc (id INTEGER, body TEXT); INSERT INTO doc VALUES (7, 'old'), (8, 'other')");
 	db.exec("ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0");
@@ -28,6 +76,7 @@ test("a row refuses a token that is lower than the greatest it has seen", () => 
 	update(database, "doc", { id: 7 }, { body: "second" }, TOKEN + 2n); // the token of a share was not kept
 	assert.throws(() => update(database, "doc", { id: 7 }, { body: "stale" }, TOKEN, { shared: true }), StaleTokenError);
 	assert.deepEqual(bodies(), ["second", "other"]);
+	await checkRecipe(database, (sql) => db.all(sql));
 	db.close();
 });
 
@@ -41,6 +90,7 @@ test("the same in PostgreSQL, with quoted names", { skip }, async () => {
 	await assert.rejects(update(pool, "doc", { id: 7 }, { fullText: "stale" }, TOKEN), StaleTokenError);
 	assert.throws(() => update(pool, "doc", { id: 7 }, { 'id" = 1 --': 0 }, TOKEN), /invalid table or column/);
 	assert.deepEqual((await pool.query('SELECT "fullText" FROM doc')).rows, [{ fullText: "new" }]);
+	await checkRecipe(pool, async (sql) => (await pool.query(sql)).rows);
 });
 
 test("the same in MariaDB, where tokens that a double can't tell apart differ", { skip: noMariadb }, async () => {
@@ -62,6 +112,7 @@ test("the same in MariaDB, where tokens that a double can't tell apart differ", 
 			assert.deepEqual(rows, [{ order: "it's \\ ?", fence: String(TOKEN + 1n), writes: 3 }]);
 		}
 		assert.throws(() => update(pool.pool as never as mysql.Pool, "doc", { id: 0 }, {}, TOKEN), /client\.promise\(\)/);
+		await checkRecipe(pool, async (sql) => (await pool.query(sql))[0], true);
 	} finally {
 		pooled.release();
 		await Promise.all([pool.end(), connection.end()]);
