@@ -28,10 +28,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Without the lock, two workers could both find the receipt missing.
 async fn ship(lock: &Lock, receipt: &Path) -> Result<(), Box<dyn Error>> {
-    if !receipt.exists() {
-        tokio::time::sleep(Duration::from_millis(50)).await; // The call to the carrier.
-        fs::write(receipt, lock.token().to_string())?;
-        println!("shipped {}", lock.key());
+    if receipt.try_exists()? {
+        return Ok(());
     }
+    // A worker can fail after the carrier has accepted the order, so it leaves a draft first.
+    let draft = receipt.with_extension("draft");
+    if draft.try_exists()? {
+        let advice = format!("ask the carrier, and then rename or remove {}", draft.display());
+        return Err(format!("{} may have been shipped: {advice}", lock.key()).into());
+    }
+    fs::write(&draft, lock.token().to_string())?;
+    tokio::time::sleep(Duration::from_millis(50)).await; // The call to the carrier.
+    fs::rename(draft, receipt)?;
+    println!("shipped {}", lock.key());
     Ok(())
 }
