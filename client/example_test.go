@@ -111,7 +111,7 @@ func ExampleClient_TryAcquire() {
 	first, err := c.TryAcquire(ctx, "leader")
 	fmt.Println(err)
 	_, err = c.TryAcquire(ctx, "leader")
-	fmt.Println(errors.Is(err, client.ErrTimeout))
+	fmt.Println(errors.Is(err, client.ErrBusy))
 
 	first.Release(ctx)
 	_, err = c.TryAcquire(ctx, "leader")

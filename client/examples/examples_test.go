@@ -85,7 +85,12 @@ func (p *program) text() string {
 
 func start(t *testing.T, name string, args ...string) *program {
 	t.Helper()
-	p := &program{cmd: exec.Command(filepath.Join(bin, name), args...), done: make(chan error, 1)}
+	return startCommand(t, exec.Command(filepath.Join(bin, name), args...))
+}
+
+func startCommand(t *testing.T, cmd *exec.Cmd) *program {
+	t.Helper()
+	p := &program{cmd: cmd, done: make(chan error, 1)}
 	p.cmd.Stdout, p.cmd.Stderr = p, p
 	p.cmd.SysProcAttr = servers.Child(syscall.SIGKILL)
 	ok(t, p.cmd.Start())

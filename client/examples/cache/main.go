@@ -39,8 +39,7 @@ func main() {
 			}
 			return read(*dir)
 		}, client.Shared())
-		if err == nil && old {
-			// A read lock can't be upgraded, so acquire the key again as the writer.
+		if err == nil && old { // a read lock can't be upgraded, so acquire the key again as the writer
 			err = c.Do(ctx, "rates", func(_ context.Context, lock *client.Lock) error {
 				if !isOld(*dir, *maxAge) {
 					return nil // another machine was first
@@ -55,20 +54,21 @@ func main() {
 }
 
 func isOld(dir string, maxAge time.Duration) bool {
-	info, err := os.Stat(filepath.Join(dir, "eur"))
+	info, err := os.Stat(filepath.Join(dir, "complete"))
 	return err != nil || time.Since(info.ModTime()) > maxAge
 }
 
-// load writes files that belong together. Where a machine may be paused for
-// longer than its lease, write them behind a guard of package fence, with lock.
+// load writes files that belong together. The file "complete" exists only while they match.
+// If a machine may be paused for longer than its lease, also pass lock to a guard of package fence.
 func load(dir string, lock *client.Lock) error {
 	fmt.Println("loads", lock.Token())
-	for _, name := range []string{"usd", "eur"} {
-		if err := os.WriteFile(filepath.Join(dir, name), fmt.Appendln(nil, lock.Token()), 0o666); err != nil {
-			return err
+	err := os.RemoveAll(filepath.Join(dir, "complete"))
+	for _, name := range []string{"usd", "eur", "complete"} {
+		if err == nil && lock.Context().Err() == nil { // Do reports a lost lock
+			err = os.WriteFile(filepath.Join(dir, name), fmt.Appendln(nil, lock.Token()), 0o666)
 		}
 	}
-	return nil
+	return err
 }
 
 func read(dir string) error {

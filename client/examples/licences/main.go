@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -29,8 +30,8 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer c.Close()
 	var all sync.WaitGroup
+	var failed atomic.Int64
 	for _, scene := range flag.Args() {
 		all.Go(func() {
 			// The scenes of all machines wait in one queue.
@@ -39,10 +40,15 @@ func main() {
 			}, client.Share(*count), client.Lease(*lease))
 			if err != nil {
 				log.Printf("%s: %v", scene, err)
+				failed.Add(1)
 			}
 		})
 	}
 	all.Wait()
+	c.Close()
+	if failed.Load() > 0 {
+		log.Fatalf("%d of %d scenes failed", failed.Load(), flag.NArg())
+	}
 }
 
 // render stands for your work. It must stop when ctx ends: the licence is lost

@@ -50,12 +50,12 @@ func main() {
 		}
 		if err == nil {
 			err = c.Do(ctx, fmt.Sprint("orders/", id), func(ctx context.Context, lock *client.Lock) error {
-				time.Sleep(*work) // pack it
+				time.Sleep(*work) // prepare it; another worker may repeat this step
 				return guard.Do(ctx, db, nil, lock, func(tx *sql.Tx) error { return ship(ctx, tx, id, lock) })
 			}, client.Lease(*lease), client.Wait(-1))
 		}
 		switch {
-		case errors.Is(err, client.ErrTimeout): // another worker has the order
+		case errors.Is(err, client.ErrBusy): // another worker has the order
 			time.Sleep(10 * time.Millisecond)
 		case err != nil: // it went to another worker, or something is down: go on
 			log.Printf("order %d: %v", id, err)

@@ -57,7 +57,7 @@ func outcome(err error) string {
 	switch {
 	case err == nil:
 		return "granted"
-	case errors.Is(err, client.ErrTimeout):
+	case errors.Is(err, client.ErrBusy):
 		return "not_granted"
 	}
 	return "error"

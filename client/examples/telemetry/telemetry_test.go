@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -84,6 +85,24 @@ func TestHook(t *testing.T) {
 			"stile.wait.duration {outcome=not_granted} 1 in 1 s",
 		}; !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)
+		}
+	})
+}
+
+func TestASilentNodeIsAnErrorAndNoBusyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		c, err := client.Dial(t.Context(), "127.0.0.1:1", client.Dialer(silent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		_, err = c.TryAcquire(t.Context(), "k")
+		if !errors.Is(err, client.ErrTimeout) || outcome(err) != "error" {
+			t.Errorf("%v has the outcome %q", err, outcome(err))
 		}
 	})
 }
