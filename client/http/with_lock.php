@@ -265,6 +265,7 @@ final class HttpLock
         }
         if ($this->token === null) {
             $this->cancel();
+            $this->owner = null;
         } else {
             $this->release();
         }
@@ -302,6 +303,7 @@ final class HttpLock
         $timeout = min($wait, self::POLL) + LockServer::TIMEOUT;
         $response = LockServer::attempt('POST', 'locks', $params, $this->id, $timeout);
         if ($response->isConflict('spent')) {
+            $this->cancel(); // or the new acquire could wait behind the lock of an earlier attempt
             $this->id = bin2hex(random_bytes(16));
         }
         return $response;
@@ -369,6 +371,5 @@ final class HttpLock
     {
         $attempt = fn (): LockResponse => LockServer::attempt('DELETE', 'acquires', ['key' => $this->key], $this->id);
         LockServer::retrying(LockServer::RETRY_FOR, $attempt);
-        $this->owner = null;
     }
 }

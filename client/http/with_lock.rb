@@ -155,8 +155,14 @@ class HttpLock
   def ask_for_key(wait)
     params = { key: @key, wait: wait.round(3), lease: @lease, poll: POLL }
     response = LockServer.attempt('POST', 'locks', params, id: @id, timeout: [wait, POLL].min + LockServer::TIMEOUT)
-    @id = SecureRandom.uuid if response.conflict?('spent')
+    start_again if response.conflict?('spent')
     response
+  end
+
+  # Another node may have granted an earlier attempt, and the new acquire would wait behind that lock.
+  def start_again
+    cancel
+    @id = SecureRandom.uuid
   end
 
   # Renews a grant that came late, before the work begins.

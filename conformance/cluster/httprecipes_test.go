@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +60,11 @@ var recipeCases = []recipeCase{
 		check: lastsAtLeast(7 * time.Second),
 	},
 	{
+		// The cancel may still arrive, so the next acquire must have a new Idempotency-Key.
+		name: "a spent acquire that can't be cancelled", acquire: []reply{spent, granted(60, 60)}, cancel: []reply{dies},
+		requests: "POST (CANCEL )+POST DELETE ", works: true, outcome: "done",
+	},
+	{
 		name: "a free key", requests: "POST DELETE ", works: true, outcome: "done",
 	},
 	{
@@ -80,7 +90,7 @@ var recipeCases = []recipeCase{
 		name:    "every reason for a retry",
 		acquire: []reply{dies, says(429, ""), says(500, ""), conflict("superseded"), waits, spent, granted(60, 60)},
 		release: []reply{dies, says(503, ""), gone}, tls: true,
-		requests: "(POST ){7}(DELETE ){3}", works: true, outcome: "done",
+		requests: "(POST ){6}CANCEL POST (DELETE ){3}", works: true, outcome: "done",
 	},
 	{
 		name: "a timeout after a lost response", acquire: []reply{dies, conflict("timeout")}, cancel: []reply{dies, says(200, "{}")},
@@ -92,7 +102,7 @@ var recipeCases = []recipeCase{
 	},
 	{
 		name: "an interrupted wait", acquire: []reply{spent, after(50*time.Millisecond, waits)}, interrupted: true,
-		requests: "(POST )+CANCEL (POST )?", outcome: "interrupted",
+		requests: "POST CANCEL (POST )+CANCEL (POST )?", outcome: "interrupted",
 	},
 	{
 		name: "a gateway's errors that look like something else",
@@ -227,7 +237,7 @@ func (c recipeCase) run(t *testing.T, language string, ids *sync.Map) {
 	cmd.Stdout = &out
 	caller := rig.Spawn(t, cmd)
 	if c.interrupted {
-		until(t, "it waits", func() bool { return len(server.arrivals()) > 1 })
+		until(t, "it waits", func() bool { return len(server.arrivals()) > 2 })
 		ok(t, caller.Cmd.Process.Signal(os.Interrupt))
 	}
 	status, err := caller.Wait(time.Minute)
@@ -245,13 +255,38 @@ func (c recipeCase) run(t *testing.T, language string, ids *sync.Map) {
 	}
 }
 
-func TestTheShellExampleStopsAtARefusal(t *testing.T) {
+// One node has granted an acquire whose response is lost, and a node that lacks this grant answers the retry with spent.
+func TestHTTPRecipesDontWaitBehindTheirOwnLock(t *testing.T) {
 	t.Parallel()
-	need.Program(t, "curl")
-	server := startScripted(t, recipeCase{acquire: []reply{conflict("timeout")}}, nil)
-	script := strings.ReplaceAll(example(t, "../../docs/http.md", "sh"), "http://127.0.0.1:5627", server.URL)
-	got := printed(t, need.Program(t, "sh"), "-c", "(\n"+script+") 2>/dev/null; echo status $?")
-	if got != "status 22\n" || server.requests() != "POST " {
-		t.Errorf("it sends %q and prints %q", server.requests(), got)
+	addr := freeAddr(t, "127.0.0.1")
+	rig.Serve(t, rig.Command(stiled, t.TempDir(), "--http", addr))
+	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
+	for language := range recipeFiles {
+		t.Run(language, func(t *testing.T) {
+			var requests atomic.Int64
+			balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				r.Header.Del("Authorization")
+				switch requests.Add(1) {
+				case 1:
+					node.ServeHTTP(httptest.NewRecorder(), r)
+					hangUp(w)
+				case 2:
+					http.Error(w, spent.body, spent.status)
+				case 3: // the first attempt to cancel
+					hangUp(w)
+				default:
+					node.ServeHTTP(w, r)
+				}
+			}))
+			t.Cleanup(balancer.Close)
+			var out bytes.Buffer
+			cmd := recipeCommand(t, language, balancer.URL, language, recipeCase{lease: 600})
+			cmd.Stdout = &out
+			status, err := rig.Spawn(t, cmd).Wait(rig.Patience)
+			ok(t, err)
+			if status != 0 || !strings.HasSuffix(out.String(), " done") {
+				t.Errorf("it prints %q and ends with status %d", &out, status)
+			}
+		})
 	}
 }

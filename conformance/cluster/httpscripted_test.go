@@ -69,7 +69,8 @@ type scripted struct {
 	log     string
 	began   time.Time
 	came    []time.Duration
-	id      string // of the acquire; "" before the first request, and when it is spent
+	id      string // of the acquire; "" before the first request
+	isSpent bool   // the last POST was answered with spent, so the next POST needs a new id
 }
 
 func startScripted(t *testing.T, c recipeCase, ids *sync.Map) *scripted {
@@ -83,6 +84,7 @@ func startScripted(t *testing.T, c recipeCase, ids *sync.Map) *scripted {
 	s.replies = map[string][]reply{
 		"POST": or(c.acquire, granted(s.lease, s.lease)), "PUT": or(c.renew, granted(s.lease, s.lease)),
 		"DELETE": or(c.release, releasedNow), "CANCEL": or(c.cancel, says(200, `{"cancelled":true}`)),
+		"GET": {says(200, `{"holder":null}`)},
 	}
 	s.Server = httptest.NewUnstartedServer(s)
 	t.Cleanup(s.Close)
@@ -163,8 +165,8 @@ func (s *scripted) take(r *http.Request) reply {
 	if len(s.replies[kind]) > 1 {
 		s.replies[kind] = s.replies[kind][1:]
 	}
-	if next == spent {
-		s.id = ""
+	if kind == "POST" {
+		s.isSpent = next == spent
 	}
 	if next.limit == 0 {
 		return next
@@ -202,7 +204,7 @@ func (s *scripted) check(kind string, r *http.Request) {
 		want(id == s.id, "cancel with the Idempotency-Key of the acquire")
 	case "POST":
 		_, used := s.ids.LoadOrStore(id, true)
-		if s.id == "" {
+		if s.id == "" || s.isSpent {
 			want(len(id) >= 32 && !used, "begin with a new, random Idempotency-Key")
 		} else {
 			want(id == s.id, "retry with the same Idempotency-Key")

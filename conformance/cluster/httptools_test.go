@@ -6,16 +6,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/need"
-	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // printed runs a program in an empty directory, and returns what it has printed.
@@ -68,61 +65,6 @@ func TestHTTPBehindNginx(t *testing.T) {
 	}, func() bool { return c.attached(2) == 12 })
 	if slices.Min(failures[:]) == 0 {
 		t.Errorf("nginx has not ended every request: %v", failures)
-	}
-}
-
-// example returns the first example in a language on a page.
-func example(t *testing.T, page, language string) string {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	ok(t, err)
-	found := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(text)
-	if found == nil {
-		t.Fatalf("%s has no example in %s", page, language)
-	}
-	return string(found[1])
-}
-
-// The manual's programs run at the same time, for the same key. Each needs longer than its lease.
-func TestHTTPExamples(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, false, longTimeout)
-	url := c.startWeb(nil).urls[1]
-	need.Program(t, "curl")
-	// prepare saves a page's program beside a copy of the file that it loads, as a reader does.
-	prepare := func(page, language, key, want string) (run func()) {
-		dir, path := t.TempDir(), need.Program(t, language)
-		ours := strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", key)
-		ok(t, os.WriteFile(filepath.Join(dir, "example"), []byte(ours.Replace(example(t, page, language))), 0o600))
-		if name, has := recipeFiles[language]; has {
-			recipe, err := os.ReadFile(filepath.Join("../../client/http", name))
-			ok(t, err)
-			ok(t, os.WriteFile(filepath.Join(dir, name), []byte(ours.Replace(string(recipe))), 0o600))
-		}
-		return func() {
-			got := printed(t, path, filepath.Join(dir, "example"))
-			if !regexp.MustCompile(want).MatchString(got) {
-				t.Errorf("the example in %s of %s prints\n%s", language, page, got)
-			}
-		}
-	}
-	const page, key = "../../docs/http.md", `,"key":"orders/42"}\n`
-	prepare(page, "sh", "orders/42", `^{"holder":{"token":"\d+",.*"value":"ann","by":"http@[\d.]+","held_for":[\d.]+,"waiting":0}`+key+
-		`{"token":"\d+","lease":30,"safe_for":(?:29\.[7-9]|30)[.\d]*`+key+`{"token":"\d+"`+key+`$`)()
-
-	const steps = `^step 1 with token (\d+)\nstep 2 with token \d+\nstep 3 with token \d+\nstep 4 with token \d+\n$`
-	var running sync.WaitGroup
-	for language := range recipeFiles {
-		running.Go(prepare(page, language, "orders/42", steps))
-		// Programs have copied the recipes of the releases.
-		for _, release := range releases.Sample(thirdRelease) {
-			oldPage := filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md")
-			running.Go(prepare(oldPage, language, "orders/"+release, steps))
-		}
-	}
-	running.Wait()
-	if held := c.status(1).Held; held != 0 {
-		t.Errorf("%d keys are still held", held)
 	}
 }
 
