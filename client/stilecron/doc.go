@@ -5,7 +5,12 @@
 // from the job's name, so give each job its own with [gocron.WithName]:
 //
 //	locker := stilecron.NewLocker(locks, "cron/", atLeast) // see NewLocker
-//	gocron.NewScheduler(gocron.WithDistributedLocker(locker))
+//	report := gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, job string, err error) {
+//		if !errors.Is(err, stilecron.ErrLocked) { // such as an outage, which gocron doesn't report
+//			slog.Error("the job is skipped", "job", job, "reason", err)
+//		}
+//	}))
+//	gocron.NewScheduler(gocron.WithDistributedLocker(locker), gocron.WithGlobalJobOptions(report))
 //
 // With an [Elector], one scheduler runs all jobs until it stops or fails:
 //
