@@ -75,10 +75,10 @@ def bank(addresses: str, folder: Path) -> Iterator[Callable[[int], int]]:
     with contextlib.closing(sqlite3.connect(folder / "db")) as db, db:
         db.execute("CREATE TABLE IF NOT EXISTS account (id INT PRIMARY KEY, balance INT CHECK (balance >= 0))")
         db.execute("REPLACE INTO account VALUES (7, 100)")
-    with socket.create_server(("127.0.0.1", 0), backlog=200) as listener:
+    with socket.create_server(("127.0.0.1", 0), backlog=200) as listener, (folder / "log").open("w") as log:
         port, fd = listener.getsockname()[1], listener.fileno()
         command = [sys.executable, "-m", "uvicorn", "bank:app", f"--fd={fd}", "--log-level=warning"]
-        web = subprocess.Popen(command, cwd=folder, env=environment_for(addresses), pass_fds=[fd])
+        web = subprocess.Popen(command, cwd=folder, env=environment_for(addresses), pass_fds=[fd], stderr=log)
     try:
         yield withdraw
     finally:
@@ -111,9 +111,10 @@ def test_fastapi_reports_each_failure(node: Server, tmp_path: Path) -> None:
     with bank(node.addresses, tmp_path) as withdraw:
         assert_fails(500)  # the database refuses the commit
         assert not node.is_held("account/7")
+        assert withdraw(14) == 86  # it has committed, so an error would invite a second withdrawal
+        until(lambda: "LeaseLost" in (tmp_path / "log").read_text())
         assert_fails(13)
-        assert withdraw(10) == 90
-        assert_fails(14)
+        assert withdraw(10) == 76
     with bank(NO_NODE, tmp_path) as withdraw:
         assert_fails(1)
 
