@@ -155,6 +155,24 @@ func TestTheShellExampleStopsAtAFailure(t *testing.T) {
 	}
 }
 
+// A shell ignores set -e in a subshell whose status is tested.
+func TestTheShellExampleStopsAlthoughItsStatusIsTested(t *testing.T) {
+	t.Parallel()
+	script := strings.TrimSpace(httpExamples(t)["sh"]) + " || echo status $?\n"
+	script = strings.Replace(script, "# renew", "\necho working", 1)
+	for _, shell := range []string{"sh", "bash"} {
+		for _, c := range []struct {
+			server recipeCase
+			works  bool
+		}{{busyKey, false}, {softBreak, false}, {recipeCase{release: []reply{gone}}, true}} {
+			_, output, _ := runExample(t, shell, script, startScripted(t, c.server, nil).URL)
+			if strings.Contains(output, "working") != c.works || !strings.HasSuffix(output, "status 22\n") {
+				t.Errorf("%s prints %q", shell, output)
+			}
+		}
+	}
+}
+
 func TestThePHPAndRubyExamplesStopAtAFailure(t *testing.T) {
 	t.Parallel()
 	examples := httpExamples(t)

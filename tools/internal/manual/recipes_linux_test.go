@@ -69,7 +69,8 @@ func TestRecipes(t *testing.T) {
 	programs := buildPrograms(t)
 	ok(t, os.WriteFile(filepath.Join(programs, "stand-in"), []byte(standIn), 0o700))
 	for name, test := range map[string]func(*testing.T, string){
-		"scripts": testScripts, "calls": testCalls, "keep": testKeep, "crontab": testCrontab, "daemon": testDaemon, "TLS": testTLS,
+		"scripts": testScripts, "calls": testCalls, "longer script": testLongerScript,
+		"crontab": testCrontab, "daemon": testDaemon, "TLS": testTLS,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -168,9 +169,16 @@ func testCalls(t *testing.T, programs string) {
 	ok(t, new(comparer).compare(shown, printed))
 }
 
-func testKeep(t *testing.T, programs string) {
-	m := newMachine(t, programs, "backup", []string{"dump", "upload"})
-	m.want(t, recipe(t, "docs/command-line.md", "stile acquire"), notHeld, []string{"dump"}, "LOSES=dump")
+// A reader's script may go on after the recipe.
+func testLongerScript(t *testing.T, programs string) {
+	const next = "\necho next >>ran"
+	m := newMachine(t, programs, "backup", []string{"dump", "upload", "tar"})
+	steps := recipe(t, "docs/command-line.md", "stile acquire") + next
+	m.want(t, steps, 0, []string{"dump", "upload", "next"})
+	m.want(t, steps, notHeld, []string{"dump"}, "LOSES=dump")
+	help := example(t, programs, "acquire", "token=$(") + next
+	m.want(t, help, 0, []string{"tar", "next"})
+	m.want(t, help, notHeld, []string{"tar"}, "LOSES=tar")
 }
 
 func testDaemon(t *testing.T, programs string) {

@@ -210,7 +210,8 @@ func (*acquireCommand) Help() string {
     token=$(stile acquire backup --wait 1m --lease 10m) || exit
     result=0
     tar cf /backup/new.tar /data || result=$?
-    stile release backup --token "$token" && exit $result
+    stile release backup --token "$token" || exit
+    [ "$result" = 0 ] || exit "$result"
 
 If the token can't be printed, the lock is released, and the exit status is 125.`
 }

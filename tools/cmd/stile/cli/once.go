@@ -32,7 +32,7 @@ func (*onceCommand) Help() string {
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
     */15 * * * * stile once sync --every 15minutes -- /usr/local/bin/sync
 
-If the line has &&, | or >, give all of it to a shell. Otherwise the machines that skip the command still run the rest of the line. Without pipefail, a failed dump would count as done:
+If the line has &&, | or >, give all of it to bash -o pipefail -c. Otherwise the machines that skip the command still run the rest of the line. Without pipefail, a failed dump would count as done:
 
     0 4 * * * stile once backup --every day -- bash -o pipefail -c 'dump | gzip >db.gz && upload db.gz'
 
