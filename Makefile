@@ -63,6 +63,9 @@ LONG     ?= true
 ROUNDS   ?= 200
 MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
+# $(1) as one word of the shell. The path of a clone may contain spaces and apostrophes.
+QUOTE = '$(subst ','\'',$(1))'
+
 # The modules that a release has (docs/internals/releasing.md).
 RELEASED   := protocol features client client/stilecron server conformance tools
 GORELEASER_BIN ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
@@ -89,7 +92,7 @@ TESTEE_python-threads = bin/python/bin/python client/python/testee_threads.py
 TESTEE_typescript = env -u NODE_EXTRA_CA_CERTS node client/typescript/build/testee.js
 TESTEE_java       = client/java/tools/testee
 TESTEE_rust       = "$(RUST_TARGET)/debug/examples/testee"
-TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-testee '$(c)=$(TESTEE_$(c))')
+TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-testee $(call QUOTE,$(c)=$(TESTEE_$(c))))
 
 # A certificate mostly waits, so four run side by side. More would delay each other's timers on two cores.
 CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 4 -certificates ../../bin/conformance
@@ -105,7 +108,7 @@ JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES))
 # Go stops in a clone that belongs to another user, because git refuses it. LDFLAGS has the commit instead.
 # Whoever runs this file trusts the clone.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false
-GIT := git -c safe.directory='$(CURDIR)'
+GIT := git -c safe.directory=$(call QUOTE,$(CURDIR))
 
 # No test and no demo may take the variables of a real installation for its own.
 unexport $(filter-out STILE_TEST_LOG,$(filter STILE_%,$(.VARIABLES)))
@@ -214,7 +217,7 @@ client-java: build
 # Without the linter, whose findings change with each version.
 .PHONY: rust-versions
 rust-versions: build
-	cd client/rust && MAKEFLAGS= cargo test -q --all-features --target-dir '$(RUST_TARGET)'
+	cd client/rust && MAKEFLAGS= cargo test -q --all-features --target-dir $(call QUOTE,$(RUST_TARGET))
 
 client-rust: export CARGO_TARGET_DIR = $(RUST_TARGET)
 client-rust: build
@@ -287,7 +290,7 @@ test-faults:
 faults: export CI = true
 faults: $(CLIENTS:%=testee-%)
 	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) -long=$(LONG) \
-	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))'
+	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled $(call QUOTE,$(abspath $(PROGRAM)))
 
 # Only root can mount ext4 and xfs. The files of a failed run go back to the caller.
 .PHONY: faults-on-disks
@@ -312,7 +315,7 @@ testee-java: speed-java
 	client/java/tools/testee --prepare
 
 testee-rust:
-	cd client/rust && MAKEFLAGS= cargo build -q --all-features --example testee --target-dir '$(RUST_TARGET)'
+	cd client/rust && MAKEFLAGS= cargo build -q --all-features --example testee --target-dir $(call QUOTE,$(RUST_TARGET))
 
 race:
 	tools/test.sh all -race -skip TestSimulation
@@ -347,12 +350,12 @@ site: ## build the manual as a site, into bin/site/; a broken link fails it
 # Without Chromium, it must fail and not skip.
 .PHONY: screenshot
 screenshot:
-	CI=true $(GO) test -count=1 ./tools/browser -run '^TestScreenshot$$' -screenshot '$(CURDIR)/server/admin/page/screenshot.png'
+	CI=true $(GO) test -count=1 ./tools/browser -run '^TestScreenshot$$' -screenshot $(call QUOTE,$(CURDIR)/server/admin/page/screenshot.png)
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
 	$(GO) build -trimpath -buildvcs=false -o bin/ ./tools/cmd/stilevet
-	$(GO) vet -vettool='$(CURDIR)/bin/stilevet' -tags invariants work
+	$(GO) vet -vettool=$(call QUOTE,$(CURDIR)/bin/stilevet) -tags invariants work
 
 fmt: ## format the Go code
 	gofmt -w $(MODULES) .ci
@@ -404,7 +407,7 @@ bench-page: WHOLE = --parts
 bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
 	$(VALKEY) && etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && \
 	  bin/stile-bench-compare --peers --rounds 10 --valkey "$$valkey" --etcd "$$etcd/bin/etcd" \
-	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md --page docs/internals/benchmarks.md \
+	  --rust $(call QUOTE,$(RUST_TARGET)/release/speed) --results bin/bench-peers --page docs/performance.md --page docs/internals/benchmarks.md \
 	  $(WHOLE) $(if $(BASELINE),--baseline '$(BASELINE)') $(PARTS) $(BENCH)
 
 # The pages' marks name the parts.
@@ -418,10 +421,10 @@ bench-page-smoke: bin/stile-bench-compare
 
 # After `make clients`, which builds the other speed programs. It takes the etcd of the PATH.
 bench-peers-smoke: bin/stile-bench-compare
-	cd client/rust && MAKEFLAGS= cargo build -q -p speed --target-dir '$(RUST_TARGET)'
+	cd client/rust && MAKEFLAGS= cargo build -q -p speed --target-dir $(call QUOTE,$(RUST_TARGET))
 	cp docs/performance.md bin/
 	$(VALKEY) && JDK_JAVA_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' bin/stile-bench-compare --peers --smoke --valkey "$$valkey" \
-	  --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
+	  --rust $(call QUOTE,$(RUST_TARGET)/debug/speed) --results bin/bench-peers-smoke --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
 
 speed-python:
 	.ci/python-env '$(PYTHON)'
@@ -433,7 +436,7 @@ speed-java:
 	mvn --quiet --batch-mode -f client/java --projects tools --also-make -DskipTests package
 
 speed-rust:
-	cd client/rust && MAKEFLAGS= cargo build -q --release -p speed --target-dir '$(RUST_TARGET)'
+	cd client/rust && MAKEFLAGS= cargo build -q --release -p speed --target-dir $(call QUOTE,$(RUST_TARGET))
 
 # These build a stripped program for GOOS and GOARCH, for the image.
 stiled:
