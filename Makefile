@@ -106,9 +106,13 @@ PACKAGES_WITH = $$(grep -rl '$(1)' --include='*.go' --exclude-dir=node_modules $
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Go stops in a clone that belongs to another user, because git refuses it. LDFLAGS has the commit instead.
-# Whoever runs this file trusts the clone.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false
+# Whoever runs this file trusts the clone. In a workspace, Go also refuses the -mod=mod of a user's settings.
+export GOFLAGS := $(filter-out -mod=% --mod=%,$(shell $(GO) env GOFLAGS)) -buildvcs=false
 GIT := git -c safe.directory=$(call QUOTE,$(CURDIR))
+
+# The targets need the workspace, even if a user's settings turn it off. Only the image's programs build without it.
+stiled stile: export GOWORK := $(GOWORK)
+export GOWORK := auto
 
 # No test and no demo may take the variables of a real installation for its own.
 unexport $(filter-out STILE_TEST_LOG,$(filter STILE_%,$(.VARIABLES)))
