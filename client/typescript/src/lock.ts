@@ -62,7 +62,7 @@ export class Lock implements AsyncDisposable {
 	readonly #loss: Loss;
 	#released: Promise<void> | undefined;
 	#wasLostAtRelease = false;
-	/** Whether a release or a detach is postponed, so that the grant doesn't know of it yet. */
+	/** Whether the caller has begun a release or a detach that is postponed. */
 	#isEnding = false;
 
 	/** @internal */
@@ -126,7 +126,7 @@ export class Lock implements AsyncDisposable {
 
 	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
-		return this.#grant.held && !this.#isEnding ? Math.max(0, this.#grant.heldUntil - monotonic()) : 0;
+		return this.#isEnding ? 0 : this.#grant.leftMs(monotonic());
 	}
 
 	/**
@@ -166,7 +166,7 @@ export class Lock implements AsyncDisposable {
 	 * @internal
 	 */
 	get isGivenUp(): boolean {
-		return this.#released !== undefined;
+		return this.#isEnding || this.#released !== undefined;
 	}
 
 	/**
@@ -212,11 +212,7 @@ export class Lock implements AsyncDisposable {
 		if (mayWrite || !this.held || this.#released) {
 			this.#detachAtOnce();
 		} else {
-			this.#driver.postpone(() => this.#driver.act((_, now) => this.#grant.detach(now)));
-			// The caller may block until a renewal is due, or the lease has ended.
-			this.#grant.renews = false;
-			this.#grant.onLost = undefined;
-			this.#isEnding = true;
+			this.#postponeEnd(() => this.#driver.act((_, now) => this.#grant.detach(now)));
 			this.#released = Promise.resolve();
 		}
 		return { key: this.key, token: String(this.token) };
@@ -257,10 +253,18 @@ export class Lock implements AsyncDisposable {
 
 	/** Postpones a caller's release until its stack is empty. */
 	#endSoon(end: () => Promise<void>): Promise<void> {
-		return new Promise((resolve) => {
-			this.#driver.postpone(() => resolve(end()));
+		return new Promise((resolve) => this.#postponeEnd(() => resolve(end())));
+	}
+
+	/** The hold ends at this call, however late the step runs. */
+	#postponeEnd(step: () => void): void {
+		const now = monotonic();
+		this.#driver.postpone(step);
+		// After `leave` no release follows, and the grant must still expire.
+		if (!this.#released) {
 			this.#isEnding = true;
-		});
+			this.#grant.giveUp(now);
+		}
 	}
 
 	#untie(): void {
@@ -325,8 +329,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#release(isFast: boolean): Promise<void> {
-		this.#isEnding = false;
-		const { held } = this;
+		const held = this.#grant.leftMs(monotonic()) > 0;
 		if (this.#grant.isReleasedByToken) {
 			this.#wasLostAtRelease = true;
 			// The loss is told when this input ends, and the error may end the process.

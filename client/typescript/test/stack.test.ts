@@ -113,15 +113,42 @@ test("a call that is not awaited takes effect before the next call", async () =>
 	await assert.rejects(open.release(), /closed/);
 });
 
-test("a lock is neither renewed nor lost if its caller blocks just after the detach", async () => {
+test("a lock is neither renewed nor lost if its caller blocks just after it has ended the hold", async () => {
 	await using server = await startTestServer();
-	await using locks = connect(server.address, { connectTimeoutMs: 30_000 });
+	const warnings: string[] = [];
+	const log = (level: string, message: string) => level === "warn" && warnings.push(message);
+	await using locks = connect(server.address, { connectTimeoutMs: 30_000, log });
 	const lock = await locks.acquire("door", { leaseMs: 3000 });
 	const short = await locks.acquire("short", { leaseMs: 1000 });
-	lock.detach();
-	short.detach();
-	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+	const limited = { maxHoldMs: 1000 };
+	const [detached, disposed, set] = await Promise.all([
+		locks.acquire("detached", limited),
+		locks.acquire("disposed", limited),
+		locks.acquireAll(["a", "b"], limited),
+	]);
+	const work = (own: Lock): string => {
+		lock.detach();
+		short.detach();
+		detached.detach();
+		void disposed[Symbol.asyncDispose]();
+		void set.release();
+		void own.release();
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+		return "result";
+	};
+	assert.equal(await locks.lock("block", work, limited), "result");
+	await set.release();
 	await locks.holder("door");
 	assert.ok(((await locks.holder("door"))?.expiresInMs ?? 0) < 2000);
-	assert.deepEqual([short.held, short.signal.aborted], [false, false]);
+	for (const ended of [short, detached, disposed, set]) {
+		assert.deepEqual([ended.held, ended.signal.aborted], [false, false]);
+	}
+	assert.deepEqual(warnings, []);
+});
+
+test("a job that disposes of its own lock without waiting is not recorded", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { connectTimeoutMs: 30_000, log: () => {} });
+	await locks.runOnce("job", 60_000, (lock) => void lock[Symbol.asyncDispose]());
+	assert.equal(await locks.holder("job"), null);
 });

@@ -54,6 +54,7 @@ export class Grant implements RenewedGrant {
 	firstRenewalMs = 0;
 
 	private maxHoldMs: number | undefined;
+	private givenUpAt = Number.POSITIVE_INFINITY;
 	private leastNotice = 0; // a leader's notice before the leases began to shrink
 	renews = false;
 	isChecked = true; // after a lost connection
@@ -92,6 +93,19 @@ export class Grant implements RenewedGrant {
 	/** Until when the caller can rely on the lock. */
 	get heldUntil(): number {
 		return Math.min(this.expires, this.holdEnds);
+	}
+
+	/** How long the caller can still rely on the lock, or could when it gave the lock up. */
+	leftMs(now: number): number {
+		return this.held ? Math.max(0, this.heldUntil - Math.min(now, this.givenUpAt)) : 0;
+	}
+
+	/**
+	 * Notes that the caller has ended the hold, and that `release` or `detach` follows. The caller may block until then, and that
+	 * time must neither renew the lock nor lose it. This runs on the caller's stack, so it touches no timer.
+	 */
+	giveUp(now: number): void {
+		this.givenUpAt = Math.min(this.givenUpAt, now);
 	}
 
 	/** Sets the start and the length of the lease, and so the count (SPEC.md 13.11). */
@@ -177,6 +191,9 @@ export class Grant implements RenewedGrant {
 			this.machine.unreleased.delete(this);
 			return;
 		}
+		if (now >= this.givenUpAt) {
+			return;
+		}
 		if (this.check(now) && now >= this.notice) {
 			this.notifyLost();
 		}
@@ -185,12 +202,13 @@ export class Grant implements RenewedGrant {
 
 	/** Ends an expired lease, and returns whether the lock is still held. */
 	check(now: number): boolean {
-		if (this.held && this.holdEnds <= Math.min(now, this.expires)) {
+		const usedUntil = Math.min(now, this.givenUpAt);
+		if (this.held && this.holdEnds <= Math.min(usedUntil, this.expires)) {
 			const why = `it was held for longer than its maxHoldMs of ${this.maxHoldMs}`;
 			this.warn("is no longer renewed", why);
 			this.loseUntilRelease(why);
 		}
-		if (now >= this.expires) {
+		if (usedUntil >= this.expires) {
 			this.lose(this.explain("its lease ended before it was renewed"));
 		}
 		return this.held;
