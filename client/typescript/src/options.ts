@@ -3,7 +3,7 @@
 import { hostname } from "node:os";
 import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { inspect, types } from "node:util";
+import { inspect, TextEncoder, types } from "node:util"; // Jest's jsdom has no global TextEncoder
 import type { Log } from "./driver/log.js";
 import type { Secret } from "./driver/secret.js";
 import type { StileEvent } from "./events.js";

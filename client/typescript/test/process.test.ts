@@ -212,3 +212,17 @@ test("the default log shows where the work of lead or the hook has thrown, and w
 	assert.equal(stderr.match(/\bError: fetch failed/g)?.length, 1);
 	assert.doesNotMatch(stderr, /sesame/);
 });
+
+test("a client works without the globals that Jest's jsdom removes or replaces", async () => {
+	await using server = await startTestServer();
+	const { stdout } = await run(
+		server.address,
+		`delete globalThis.TextEncoder;
+		delete globalThis.setImmediate;
+		globalThis.URL = class {};
+		const other = connect("${server.address}", { retryForMs: 60_000 });
+		await other.lock("door", () => console.log("locked"));
+		await other.close();`,
+	);
+	assert.equal(stdout, "locked\n");
+});

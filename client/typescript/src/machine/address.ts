@@ -1,5 +1,6 @@
 /** The address of a server. */
 import { isIPv6 } from "node:net";
+import { URL } from "node:url"; // Jest's jsdom replaces the global one
 import * as wire from "./wire.js";
 
 const DEFAULT_PORT = 5625;
