@@ -5,6 +5,15 @@ const REMEDY = "Iterate it inside the work and return an array, or call acquire 
 const UNPROTECTED = "and the lock does not cover what that does later";
 const OBSERVABLE = `the work returned an Observable, ${UNPROTECTED}. Await it inside the work, for example with lastValueFrom`;
 const STREAM = `the work returned a stream or another async iterable, ${UNPROTECTED}. Read it to its end inside the work`;
+const PROMISES =
+	"the work returned an array of promises, and the lock does not cover those that are still pending. " +
+	"Return Promise.all of the array";
+export const RETURNED_AT_ONCE =
+	"the work has returned at once, which ends the term, so anything that it has started runs without the lock. " +
+	"Let the work wait until its signal aborts";
+
+const AT_ONCE = 1000; // a leader's work that returns sooner has probably only started a service
+const MAX_SKIPPED = 8; // bounds the search for a promise in a long array
 
 /** Refuses a missing function, or a generator function, before the call waits for its lock. */
 export function checkWork(work: unknown): void {
@@ -31,7 +40,30 @@ export function checkResult(result: unknown): string | undefined {
 	if ("subscribe" in result && isObservable(result)) {
 		return OBSERVABLE;
 	}
+	if (Array.isArray(result) && beginsWithPromise(result)) {
+		return PROMISES;
+	}
 	return isAsyncIterable ? STREAM : undefined;
+}
+
+/** Whether a leader's work, which has just returned after `workMs`, did so at once although nothing had told it to stop. */
+export function hasReturnedAtOnce(workMs: number, signal: AbortSignal): boolean {
+	return workMs < AT_ONCE && !signal.aborted;
+}
+
+/**
+ * Skips the falsy elements that a conditional `map` leaves. A settled promise counts too: `then` would hide its unhandled rejection,
+ * and `inspect` would run the getters of its value.
+ */
+function beginsWithPromise(array: readonly unknown[]): boolean {
+	const end = Math.min(array.length, MAX_SKIPPED + 1);
+	for (let index = 0; index < end; index++) {
+		const element: unknown = Object.getOwnPropertyDescriptor(array, index)?.value; // runs no getter
+		if (element) {
+			return types.isPromise(element);
+		}
+	}
+	return false;
 }
 
 /** Also recognizes what a compiler makes of a generator for an older target. The iterator of a collection has no `throw`. */

@@ -2,14 +2,15 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { type Client, type ConnectOptions, connect } from "../src/index.js";
+import { type Client, type ConnectOptions, connect, type Lock } from "../src/index.js";
+import { checkResult, hasReturnedAtOnce } from "../src/lazy.js";
 import { startTestServer } from "../src/testing.js";
 
 const patient = { log: () => {}, connectTimeoutMs: 30_000 };
 
-/** Returns options whose log keeps the warnings about results. */
-function keeping(warnings: string[]): ConnectOptions {
-	return { ...patient, log: (_, message) => message.includes("the work returned") && warnings.push(message) };
+/** Returns options whose log keeps the warnings that contain `text`. */
+function keeping(warnings: string[], text = "the work returned"): ConnectOptions {
+	return { ...patient, log: (_, message) => message.includes(text) && warnings.push(message) };
 }
 
 function* rows(): Generator<number> {
@@ -26,15 +27,21 @@ const compiled = (): object => ({ next() {}, throw() {}, return() {}, [Symbol.as
 /** The methods of an Observable of RxJS. */
 const observable = { subscribe: () => assert.fail("it ran without the lock"), forEach() {}, pipe() {} };
 
-function blocksOf(locks: Client): Record<string, (work: () => unknown) => Promise<unknown>> {
+function blocksOf(locks: Client, key = "k"): Record<string, (work: () => unknown) => Promise<unknown>> {
 	return {
-		lock: (work) => locks.lock("k", work),
-		lockAll: (work) => locks.lockAll(["k", "l"], work),
-		runIfFree: (work) => locks.runIfFree("k", work, { waitMs: 30_000 }),
-		runOnce: (work) => locks.runOnce("k", 60_000, work),
-		once: (work) => locks.once("k", 60_000, work),
-		lead: (work) => locks.lead("k", work),
+		lock: (work) => locks.lock(key, work),
+		lockAll: (work) => locks.lockAll([key, "l"], work),
+		runIfFree: (work) => locks.runIfFree(key, work, { waitMs: 30_000 }),
+		runOnce: (work) => locks.runOnce(key, 60_000, work),
+		once: (work) => locks.once(key, 60_000, work),
+		lead: (work) => locks.lead(key, work),
 	};
+}
+
+/** Returns work that returns `result` once. Only lead runs it again, and is then stopped. */
+function returning(result: unknown, locks: Client): () => unknown {
+	let runs = 0;
+	return () => (++runs === 1 ? result : void locks.close());
 }
 
 test("every block refuses work that is or returns a generator, and leaves its key free", async () => {
@@ -48,15 +55,75 @@ test("every block refuses work that is or returns a generator, and leaves its ke
 	}
 });
 
-test("every block warns if its work returns an Observable", async () => {
+test("every block warns if its work returns an Observable, or an array of promises", async () => {
 	for (const name of ["lock", "lockAll", "runIfFree", "runOnce", "once", "lead"]) {
 		await using server = await startTestServer();
 		const warnings: string[] = [];
 		await using locks = connect(server.address, keeping(warnings));
-		let runs = 0;
-		await blocksOf(locks)[name]?.(() => (++runs === 1 ? observable : void locks.close())); // only lead has a second run
-		assert.match(warnings.join("\n"), /^lock "k": the work returned an Observable, .* lastValueFrom$/, name);
+		await using other = connect(server.address, keeping(warnings));
+		await blocksOf(locks, "k")[name]?.(returning(observable, locks));
+		await blocksOf(other, "j")[name]?.(returning([Promise.resolve()], other));
+		assert.equal(warnings.length, 2, name);
+		assert.match(warnings[0] ?? "", /^lock "k": the work returned an Observable, .* lastValueFrom$/, name);
+		assert.match(warnings[1] ?? "", /^lock "j": the work returned an array of promises, .* Promise.all of the array$/, name);
 	}
+});
+
+test("promises are found after the gaps of a conditional map, and the search runs none of the user's code", () => {
+	const promise = Promise.resolve();
+	for (const array of [[null, promise], [undefined, false, 0, "", promise], Object.assign(new Array(9), { 8: promise })]) {
+		assert.match(checkResult(array) ?? "", /an array of promises/);
+	}
+	const fail = (): never => assert.fail("the user's code ran");
+	const { proxy: revoked, revoke } = Proxy.revocable([], {});
+	revoke();
+	const withGetter = Object.defineProperty([], 0, { get: fail });
+	const trapped = new Proxy([promise], { get: fail, has: fail, getOwnPropertyDescriptor: fail, getPrototypeOf: fail });
+	const longest = new Array(2 ** 32 - 1);
+	for (const array of [[], [null], [{ id: 1 }], withGetter, trapped, [trapped], revoked, [revoked], longest]) {
+		assert.equal(checkResult(array), undefined);
+	}
+});
+
+test("each call of lead warns once if its work returns at once", async () => {
+	await using server = await startTestServer();
+	const warnings: string[] = [];
+	await using locks = connect(server.address, keeping(warnings, "at once"));
+	const leadThreeTerms = async (): Promise<void> => {
+		const stop = new AbortController();
+		let terms = 0;
+		const work = () => ++terms === 3 && stop.abort("enough");
+		await assert.rejects(locks.lead("k", work, { signal: stop.signal }), /enough/);
+	};
+	await Promise.all([leadThreeTerms(), leadThreeTerms()]);
+	const warning =
+		'lead "k": the work has returned at once, which ends the term, so anything that it has started runs without the lock. ' +
+		"Let the work wait until its signal aborts";
+	assert.deepEqual(warnings, [warning, warning]);
+});
+
+test("lead doesn't warn of work that has lasted, failed, lost its lock or was told to stop", async () => {
+	const { signal } = new AbortController();
+	assert.deepEqual([hasReturnedAtOnce(999, signal), hasReturnedAtOnce(1000, signal)], [true, false]);
+
+	await using server = await startTestServer();
+	const warnings: string[] = [];
+	const firstTerms: Record<string, (lock: Lock, locks: Client, stop: AbortController) => unknown> = {
+		failed: () => Promise.reject(new Error("disk full")),
+		lost: (lock) => server.breakLock(lock.key) && lock.keep().catch(() => {}),
+		lostUnnoticed: (lock) => server.breakLock(lock.key),
+		stopped: (_lock, _locks, stop) => stop.abort("enough"),
+		closed: (_lock, locks) => void locks.close(),
+	};
+	const candidates = Object.entries(firstTerms).map(async ([key, firstTerm]) => {
+		await using locks = connect(server.address, keeping(warnings, "at once"));
+		const stop = new AbortController();
+		let terms = 0;
+		const work = (lock: Lock) => (++terms === 1 ? firstTerm(lock, locks, stop) : stop.abort("enough"));
+		await locks.lead(key, work, { signal: stop.signal }).catch((error) => assert.equal(error, "enough"));
+	});
+	await Promise.all(candidates);
+	assert.deepEqual(warnings, []);
 });
 
 test("a lazy result is returned as it is, with one warning for each kind", async () => {
