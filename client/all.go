@@ -94,6 +94,9 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 	if err != nil {
 		return err
 	}
+	for _, g := range ls.grants {
+		lockOf(g).isInBlock = true
+	}
 	work, endWork := context.WithCancelCause(ctx)
 	defer endWork(ErrReleased)
 	// Both contexts end with the lock, so fn finds its context ended when a Keep reports the loss.
@@ -142,7 +145,14 @@ func (ls *Locks) Release(ctx context.Context) error { return ls.release(ctx, fal
 
 func (ls *Locks) release(ctx context.Context, mayBeFast bool) error {
 	ls.cancel(ErrReleased)
-	err := ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseAll(call, ls.grants, mayBeFast) }).Err
+	var late int
+	err := ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) {
+		late = slices.IndexFunc(ls.grants, needsLateWarning)
+		m.ReleaseAll(call, ls.grants, mayBeFast)
+	}).Err
 	ls.c.flushAfter(err)
+	if late >= 0 && err != nil {
+		lockOf(ls.grants[late]).warnOfLateRelease()
+	}
 	return err
 }

@@ -54,6 +54,7 @@ func (c *Client) do(ctx context.Context, key string, fn func(ctx context.Context
 		endWork(nil)
 		return false, err
 	}
+	l.isInBlock = true
 	defer func() {
 		endWork(ErrReleased)
 		err = joined(err, l.release(context.Background(), mayBeFast))

@@ -13,6 +13,8 @@ type Lock struct {
 	c     *Client
 	grant machine.Grant
 	view  *view // nil until it is needed; it is used only within a step
+	// isInBlock: Do or a similar call releases it, and returns a loss.
+	isInBlock bool
 }
 
 // view is what users have got of a lock.

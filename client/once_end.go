@@ -14,6 +14,7 @@ import (
 func (o *once) run(ctx context.Context, l *Lock, fn func(ctx context.Context, lock *Lock) error) (ran bool, err error) {
 	work, endWork := context.WithCancelCause(ctx)
 	o.c.step(func(m *machine.Machine) {
+		l.isInBlock = true
 		l.attach(endWork)
 		m.StartRenewal(&l.grant)
 	})

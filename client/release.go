@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"log/slog"
 
 	"github.com/stile-lock/stile/client/internal/machine"
 )
@@ -19,15 +20,32 @@ import (
 //
 // Release a lost lock too: if its grant still stands, as after [MaxHold], a soft break or
 // [Client.Close], that passes the key on. The error is then ErrLeaseLost or ErrClosed, with the
-// outcome [Happened].
+// outcome [Happened]. A release after the end of the lease is also logged, because
+// defer drops the error.
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error { return l.release(ctx, false) }
 
 func (l *Lock) release(ctx context.Context, mayBeFast bool) error {
-	err := l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Release(call, &l.grant, mayBeFast) }).Err
+	var isLate bool
+	err := l.c.call(ctx, func(m *machine.Machine, call *machine.Call) {
+		isLate = needsLateWarning(&l.grant)
+		m.Release(call, &l.grant, mayBeFast)
+	}).Err
 	l.c.flushAfter(err)
+	if isLate && err != nil {
+		l.warnOfLateRelease()
+	}
 	return err
+}
+
+// needsLateWarning is called within the step that begins a release (SPEC.md 13.33).
+func needsLateWarning(g *machine.Grant) bool { return !lockOf(g).isInBlock && g.HasRunOutUnreleased() }
+
+func (l *Lock) warnOfLateRelease() {
+	const text = "stile: the lease ended before the release, so the work may have run without the lock: " +
+		"use Do, which renews the lease and returns a loss"
+	l.c.warn(slog.LevelWarn, text, "key", l.Key(), "lease", l.Lease())
 }
 
 // Release gives back a grant of which only key and token are known, such as

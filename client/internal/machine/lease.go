@@ -92,6 +92,12 @@ func (g *Grant) lostLease(reason error) time.Duration {
 	return g.wholeLease
 }
 
+// HasRunOutUnreleased reports whether the count has ended, and the lock is neither released nor passed on.
+func (g *Grant) HasRunOutUnreleased() bool {
+	isGivenUp := g.hasRelease() || g.isPassedOn
+	return !isGivenUp && g.lostLease(ErrLeaseLost) != 0
+}
+
 // holdEnds returns when the lock reaches its MaxHold (SPEC.md 13.28).
 func (g *Grant) holdEnds() Time {
 	if g.maxHold == 0 {

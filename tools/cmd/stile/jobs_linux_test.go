@@ -360,6 +360,10 @@ func watchdogRows() map[string]row {
 			flags: "--lease 4s --grace 2s", command: "sh stubborn", how: steps{stop}, gone: "stubborn", then: steps{oneSIGTERM, cont},
 			status: 123, says: []string{"the stile process is not responding", "was lost while the command ran"}, never: "is killed",
 		},
+		"stopped/verbose": {
+			flags: "--lease 2s --verbose", command: "sh work worker", how: steps{stop}, gone: "worker", then: steps{pause(time.Second), cont},
+			status: 123, never: "use Do",
+		},
 		"stopped/hidden-orphan": {
 			flags: "--lease 4s", job: "(env -i timeout 1h sh deaf worker &); sleep 100", how: steps{stop}, gone: "worker", status: anyStatus,
 		},
