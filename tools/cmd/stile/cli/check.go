@@ -35,7 +35,7 @@ func (*checkCommand) Help() string {
 
 It tries each address, and each IP address of a name, over several new connections. Each connection asks for the same random key, which one lock table grants only once. Two grants that are held at the same time prove that the nodes are not one cluster. stile then releases the key. If no node can be reached for the release, the key is freed after 20s.
 
-It can't see a node that its connections don't reach: a backup server of a load balancer, or the other nodes behind a sticky balancer, which sends all connections to one node. Check those with the nodes' own addresses in --addrs.
+It can't see a node that its connections don't reach: a backup server of a load balancer, or the other nodes behind a sticky balancer, which sends all connections to one node. Check those with the nodes' own addresses in --addrs. Behind a proxy, it proves only that the active node works: stop that node, and check again.
 
 Exit status: 0 if locks work, 1 for two lock tables or an address that doesn't work, 122 if no address works, 125 for a refused secret, certificate or key.`
 }

@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"crypto/tls"
+	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -23,20 +26,61 @@ func TestCheckSaysThatTheDefaultIsNotShared(t *testing.T) {
 	}
 }
 
-func TestCheckClaimsFailoverOnlyAfterARedirect(t *testing.T) {
-	for want, targets := range map[string][]*probe.Target{
-		"failover is unknown": {{Serves: true}},
-		"has no peers":        {{Serves: true, Nodes: []string{"a:1"}}},
+func TestCheckClaimsOnlyWhatTheHellosShow(t *testing.T) {
+	const oneNode, forwarded = "note  no failover: the addresses lead to only one node", "to test the failover, stop a:1 and check again"
+	serves := func(addr, ip, node string) *probe.Target {
+		return &probe.Target{Addr: addr, IP: ip, Serves: true, InCluster: true, Nodes: []string{node}}
+	}
+	active := serves("a:1", "", "a:1")
+	standby := &probe.Target{Addr: "b:1", Redirects: []string{"a:1"}, InCluster: true, Nodes: []string{"b:1"}}
+	for _, test := range []struct {
+		want    string
+		targets []*probe.Target
+	}{
+		{"failover is unknown", []*probe.Target{{Serves: true}}},
+		{"has no peers", []*probe.Target{{Serves: true, Nodes: []string{"a:1"}}}},
+		{oneNode, []*probe.Target{active}},
+		{oneNode, []*probe.Target{standby}},
+		{oneNode, []*probe.Target{{Addr: "alias:1", Redirects: []string{"a:1"}, InCluster: true, Nodes: []string{"b:1"}}}},
+		{oneNode, []*probe.Target{serves("A.:1", "10.0.0.1", "a:1")}},
+		{oneNode, []*probe.Target{serves("a:1", "::1", "[::1]:1"), {Addr: "a:1", IP: "127.0.0.1", IsOfUnusedIPVersion: true}}},
 		// A node in quorum mode without --advertise names itself by the address that was dialled.
-		"only one node":                 {{Serves: true, InCluster: true, Nodes: []string{"a:1"}}, {Serves: true, InCluster: true, Nodes: []string{"b:1"}}},
-		"only two nodes in quorum mode": {{Serves: true, InCluster: true, InQuorum: true, Nodes: []string{"a:1"}}, {Redirects: []string{"a:1"}, Nodes: []string{"b:1"}}},
-		"2 nodes":                       {{Serves: true, InCluster: true, Nodes: []string{"a:1"}}, {Redirects: []string{"a:1"}, InCluster: true, Nodes: []string{"b:1"}}},
+		{oneNode, []*probe.Target{active, serves("b:1", "", "b:1")}},
+		{forwarded, []*probe.Target{serves("service:1", "10.0.0.9", "a:1")}},
+		{forwarded, []*probe.Target{serves("a:2", "", "a:1"), serves("b:2", "", "a:1")}},
+		{"only two nodes in quorum mode", []*probe.Target{{Serves: true, InCluster: true, InQuorum: true, Nodes: []string{"a:1"}}, standby}},
+		{"ok    2 nodes of the cluster have answered: if it has more nodes, list", []*probe.Target{active, standby}},
 	} {
-		got := failoverOf(probe.Result{Targets: targets})
-		if !strings.Contains(got.text, want) {
-			t.Errorf("%v, want %q", got, want)
+		got := failoverOf(probe.Result{Targets: test.targets}).String()
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%v: %s, want %q", test.targets, got, test.want)
 		}
 	}
+}
+
+func TestCheckAdvisesOtherSettingsOnlyIfNoNodeAcceptsThem(t *testing.T) {
+	works := &probe.Target{Addr: "a:1", Serves: true, InCluster: true, Nodes: []string{"a:1"}}
+	for _, failure := range []error{
+		io.EOF,
+		tls.RecordHeaderError{},
+		&net.OpError{Op: "remote error", Err: io.EOF},
+		&client.ServerError{Code: protocol.CodeBadRequest},
+		&client.ServerError{Code: protocol.CodeUnauthorized},
+	} {
+		fails := &probe.Target{Addr: "b:1", Err: failure}
+		_, err := reportOf(probe.Result{Targets: []*probe.Target{fails}})
+		if !advisesAFlag(err) {
+			t.Errorf("%v alone: %v", failure, err)
+		}
+		lines, err := reportOf(probe.Result{Targets: []*probe.Target{fails, works}, Tables: []*probe.Target{works}})
+		if advisesAFlag(err) || strings.Contains(fmt.Sprint(lines), "failover") {
+			t.Errorf("%v beside a node that works: %v %v", failure, lines, err)
+		}
+	}
+}
+
+func advisesAFlag(err error) bool {
+	return strings.Contains(err.Error(), "--tls") || strings.Contains(err.Error(), "--secret-file")
 }
 
 func TestCheckNamesTheCure(t *testing.T) {
