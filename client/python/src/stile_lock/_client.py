@@ -17,6 +17,7 @@ from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
+    SHORT_TERM,
     UNSERVED,
     BaseClient,
     LeadLog,
@@ -53,6 +54,7 @@ from ._machine.resume import Resume
 from ._machine.several import AcquireAll
 from ._once import OnceResult
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
+from ._unused import watched
 from ._work import Unfinished, check_result, check_synchronous
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -230,6 +232,7 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
         self._in_use = threading.Lock()
 
     def __call__(self, func: F) -> F:
+        self._unused = None
         warn_of_order(func)
         check_synchronous(func)
         template.warn_of_fields(self._keys, func)
@@ -286,16 +289,17 @@ class Client(BaseClient):
             with locks.lock("orders/42", wait=5) as lock:
                 store.write(order, fence=lock.token)
 
-        The arguments are those of acquire. Entering raises what acquire raises. Leaving raises LeaseLost if the lock
-        was lost meanwhile, unless the block raised an error itself. Call lock() for each block: a second block that
-        enters the same result meanwhile raises RuntimeError.
+        The call alone takes no lock. The arguments are those of acquire. Entering raises what acquire raises. Leaving
+        raises LeaseLost if the lock was lost meanwhile, unless the block raised an error itself. Call lock() for each
+        block: a second block that enters the same result meanwhile raises RuntimeError.
         """
-        return Block(
+        block = Block(
             lambda: self.acquire(
                 key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             (key,),
         )
+        return watched(block, "with")
 
     @overload
     def locked(
@@ -542,12 +546,13 @@ class Client(BaseClient):
     ) -> Block[LockSet]:
         """Is lock for several keys: see acquire_all."""
         listed = list(to_keys(keys).values())
-        return Block(
+        block = Block(
             lambda: self.acquire_all(
                 listed, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             listed,
         )
+        return watched(block, "with")
 
     def acquire_all(
         self,
@@ -692,8 +697,9 @@ class Client(BaseClient):
     ) -> None:
         """Runs work(lock) whenever this client is the leader, until the client is closed. lock.token is the term.
 
-        work must return when lock.lost is set. That happens at close(), and when renewals fail and only a third of
-        the lease is left (10 seconds at most), so that work can stop before another leader starts.
+        The term ends when work returns, so work must not just start a thread or a service. It must run until lock.lost
+        is set, and then return. That happens at close(), and when renewals fail and only a third of the lease is left
+        (10 seconds at most), so that work can stop before another leader starts.
 
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
@@ -721,16 +727,20 @@ class Client(BaseClient):
         pauses, report = LeadPauses(), LeadLog(key, self._log)
         while not self._closed:
             began = None
+            is_short = False
             try:
                 with self._acquire(key, None, lease, True, permits, value, max_hold, leads=True) as lock:
                     began, lock._fast = monotonic(), False
                     if not self._closed:
                         run(work, lock)
+                    is_short = monotonic() - began < SHORT_TERM and not lock.lost.is_set()
             except Exception as error:
                 if not (self._closed and isinstance(error, StileError)):
                     report.failed(began, error)
             if self._closed:
                 return
+            if is_short:
+                report.returned_at_once("lock.lost is set")
             self._pause(pauses.after(began))
 
     def once(
@@ -785,6 +795,7 @@ class Client(BaseClient):
         repeat the work. Work that releases its own lock is not recorded either, which is logged.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
+        sys.exit(0) does not count as done, so call a command of click with standalone_mode=False.
         """
         check_synchronous(work)
         driver, loss = self._drive(), Loss()
@@ -801,9 +812,9 @@ class Client(BaseClient):
             raise
         if lock:
             lock._fast = False
-            with Job(key, call) as job, lock:
+            with Job(key, call, lock) as job, lock:
                 run(work, lock)
-                if last := job.succeeded(lock):
+                if last := job.succeeded():
                     lock._keep(last, last=True)
         else:
             self._not_run(key, began, call)

@@ -350,9 +350,12 @@ class BaseBlock(Guarded, Generic[H]):
     """What the results of lock() have in common. One block at a time may use such a result."""
 
     _in_use: threading.Lock
+    _keys: Sequence[str | bytes]
     _lock: H | None = None
+    _unused: object = None  # warns if it is still there when the result is dropped: see watched
 
     def _begin(self) -> None:
+        self._unused = None
         if not self._in_use.acquire(False):
             raise RuntimeError("another block is using this result of lock(): call lock() for each block")
 

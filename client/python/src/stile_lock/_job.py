@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import time
 
+from ._driver.interrupt import is_interrupt
 from ._driver.runtime import monotonic
 from ._errors import StileError
 from ._handle import BaseLock
@@ -17,16 +18,16 @@ NOT_RECORDED = "the job ran, but that is not recorded"
 class Job:
     """Encloses the block of the job. An error that comes after the job's success says that the job has run."""
 
-    def __init__(self, key: str | bytes, call: OnceCall) -> None:
+    def __init__(self, key: str | bytes, call: OnceCall, lock: BaseLock) -> None:
         self._key, self._call = key, call
+        self._lock = lock
         self._done = False
 
-    def succeeded(self, lock: BaseLock) -> Keep | None:
+    def succeeded(self) -> Keep | None:
         """Returns the request that records the job, if there is one to send."""
         self._done = True
-        if lock._released:
-            text = f"once %r: {NOT_RECORDED}: the job has released its own lock, so it may run again"
-            lock._driver.log.tell(logging.WARNING, text, self._key)
+        if self._lock._released:
+            self._warn("the job has released its own lock, so it may run again")
             return None
         return self._call.finish(time.time(), monotonic())
 
@@ -36,3 +37,17 @@ class Job:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if self._done and isinstance(error, StileError):  # it keeps its class, which programs catch
             error.args = (f"once {self._key!r}: {NOT_RECORDED}, so it may run again: {error}",)
+        elif self._is_own_exit(error):
+            self._warn(
+                "the job has called sys.exit(0), so it may run again. Let the job return, and call a command of click "
+                "with standalone_mode=False"
+            )
+
+    def _is_own_exit(self, error: BaseException | None) -> bool:
+        """A handler of SIGTERM exits with 0 too, and so does a child that the job has forked."""
+        if not isinstance(error, SystemExit) or error.code not in (None, 0):
+            return False
+        return not (self._lock._driver.inherited or is_interrupt(error))
+
+    def _warn(self, reason: str) -> None:
+        self._lock._driver.log.tell(logging.WARNING, f"once %r: {NOT_RECORDED}: {reason}", self._key)

@@ -1,0 +1,204 @@
+"""Warnings for ordinary slips whose work would run without the lock (SPEC.md 13.33)."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+import click
+import pytest
+
+import stile_lock as stile
+from stile_lock import _aio, _base, _client
+
+AT_ONCE = "the work has returned at once"
+UNUSED = "its result was never used"
+EXITED = "the job has called sys.exit(0)"
+
+
+def logged(caplog: pytest.LogCaptureFixture, text: str) -> list[str]:
+    return [message for message in caplog.messages if text in message]
+
+
+@pytest.fixture
+def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_base, "LEAD_PAUSE_MIN", 0.001)
+
+
+def lead(kind: Any, address: str, term: Callable[[Any], None]) -> None:
+    """Leads for three terms, and closes the client in a fourth. term gets the lock."""
+    tokens = []
+
+    def work(lock: Any) -> Any:
+        tokens.append(lock.token)
+        if len(tokens) > 3:
+            return locks.close()
+        return term(lock)
+
+    locks = kind(address, retry_for=30)
+    leading = locks.lead("leader", work)
+    if leading:
+        asyncio.run(leading)
+    assert len(tokens) == 4
+
+
+both_clients = pytest.mark.parametrize("kind", [stile.Client, stile.AsyncClient])
+
+
+@both_clients
+@pytest.mark.usefixtures("short_pauses")
+def test_each_call_of_lead_warns_once_of_work_that_returns_at_once(
+    kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    for calls in (1, 2):
+        lead(kind, stile_node, lambda _: None)
+        assert len(logged(caplog, f"lead 'leader': {AT_ONCE}")) == calls
+
+
+@both_clients
+@pytest.mark.usefixtures("short_pauses")
+@pytest.mark.parametrize("reason", ["a second has passed", "an error", "a notice"])
+def test_a_term_that_ends_for_a_reason_gets_no_warning(
+    kind: Any, reason: str, stile_node: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def term(lock: Any) -> None:
+        if reason == "an error":
+            raise OSError("the disk is full")
+        if reason == "a notice":
+            lock.lost.set()
+            return
+        for module in (_client, _aio):
+            monkeypatch.setattr(module, "monotonic", lambda before=module.monotonic: before() + 1)
+
+    lead(kind, stile_node, term)
+    assert logged(caplog, AT_ONCE) == []
+
+
+def test_work_that_catches_its_cancellation_gets_no_warning(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+    async def work(_: object) -> Any:
+        task = asyncio.current_task()
+        assert task
+        task.cancel()
+        if task.cancelling() > 1:
+            await asyncio.Future()
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Future()
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=30) as locks:
+            await locks.lead("leader", work)
+
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(main())
+    assert logged(caplog, AT_ONCE) == []
+
+
+@pytest.mark.parametrize(("kind", "statement"), [(stile.Client, "with"), (stile.AsyncClient, "async with")])
+def test_each_place_that_drops_a_result_of_lock_is_logged_once(
+    kind: Any, statement: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stile_lock._unused._reported", set())
+    locks = kind("127.0.0.1:1")
+    line = sys._getframe().f_lineno
+    for number in range(3):
+        locks.lock(f"order/{number}")
+        assert locks.lock_all(["a", "b"])
+    first, second = logged(caplog, UNUSED)
+    assert first.startswith(f"{__file__}:{line + 2}: the call has not locked 'order/0'")
+    assert second.startswith(f"{__file__}:{line + 3}: the call has not locked 'a'")
+    assert f"`{statement}`" in first
+
+
+def test_a_used_result_of_lock_runs_no_finalizer(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+    def has_finalizer(block: object) -> bool:
+        return hasattr(block, "__del__") or any(ref.__callback__ for ref in weakref.getweakrefs(block))
+
+    async def use_in_a_task() -> list[Any]:
+        async with stile.AsyncClient(stile_node, retry_for=30) as locks:
+            entered, decorator = locks.lock("door"), locks.lock("door")
+            async with entered:
+                decorator(use_in_a_task)
+            return [entered, decorator]
+
+    with stile.Client(stile_node, retry_for=30) as locks:
+        entered, stacked, refused, decorator = (locks.lock(key, wait=0) for key in "abbc")
+        assert has_finalizer(entered)
+        with entered, contextlib.ExitStack() as stack:
+            stack.enter_context(stacked)
+            with pytest.raises(stile.NotGranted):
+                stack.enter_context(refused)
+        decorator(lambda: None)
+        locks.locked("door")(lambda: None)()
+    blocks = [entered, stacked, refused, decorator, *asyncio.run(use_in_a_task())]
+    assert not any(map(has_finalizer, blocks))
+    assert logged(caplog, UNUSED) == []
+
+
+def test_an_unused_result_is_no_error_under_w_error_or_at_the_exit() -> None:
+    program = "import stile_lock; locks = stile_lock.Client('127.0.0.1:1'); locks.lock('a')\nkept = locks.lock('b')"
+    command = [sys.executable, "-W", "error", "-c", program]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
+    assert result.stderr.startswith("<string>:1: the call has not locked 'a'")
+    assert all(UNUSED in line for line in result.stderr.splitlines())
+
+
+def run_once(kind: Any, address: str, job: Callable[[], object]) -> Any:
+    async def in_a_task() -> Any:
+        async with kind(address, retry_for=30) as locks:
+            return await locks.run_once("job", 3600, lambda _: job())
+
+    if kind is stile.AsyncClient:
+        return asyncio.run(in_a_task())
+    with kind(address, retry_for=30) as locks:
+        return locks.run_once("job", 3600, lambda _: job())
+
+
+@both_clients
+def test_a_job_that_exits_with_zero_is_logged_and_not_done(
+    kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    command = click.command("report")(lambda: None)
+    jobs: list[Callable[[], object]] = [sys.exit, lambda: sys.exit(0), lambda: command([])]
+    for count, job in enumerate(jobs, 1):
+        with pytest.raises(SystemExit):
+            run_once(kind, stile_node, job)
+        assert len(logged(caplog, f"once 'job': the job ran, but that is not recorded: {EXITED}")) == count
+    assert run_once(kind, stile_node, lambda: command([], standalone_mode=False))
+    assert not run_once(kind, stile_node, sys.exit)
+    assert len(logged(caplog, EXITED)) == 3
+
+
+@both_clients
+def test_a_job_that_fails_or_is_stopped_by_an_exit_gets_no_warning(
+    kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    try:
+        for job in (lambda: sys.exit(1), lambda: sys.exit(""), lambda: signal.raise_signal(signal.SIGTERM)):
+            with pytest.raises(SystemExit):
+                run_once(kind, stile_node, job)
+    finally:
+        signal.signal(signal.SIGTERM, before)
+    assert logged(caplog, EXITED) == []
+
+
+def test_the_exit_of_a_forked_child_of_a_job_gets_no_warning(stile_node: str) -> None:
+    program = """
+import os, sys, stile_lock
+def job(_):
+    if os.fork() == 0:
+        sys.exit(0)
+    os.wait()
+print(stile_lock.Client.from_env().run_once("job", 3600, job).status)
+"""
+    env = {**os.environ, "STILE_ADDRS": stile_node}
+    result = subprocess.run([sys.executable, "-c", program], env=env, capture_output=True, text=True, timeout=60)
+    assert result.stdout == "ran\n"
+    assert EXITED not in result.stderr
