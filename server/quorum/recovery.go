@@ -66,7 +66,8 @@ func (m *Member) beginEmpty() {
 func (s *State) ForceNewCluster(random uint64) ([]byte, error) {
 	endsSnapshot := func(e *pb.Entry) bool { return kindOf(e) == entryEnd }
 	if s.base.GetIndex() != firstIndex && !slices.ContainsFunc(s.known(), endsSnapshot) {
-		return nil, errors.New("this log has no complete lock table: use another node, or run stiled --discard-log on all nodes, which frees all locks")
+		return nil, errors.New("this log has no complete lock table: use another node. " +
+			"Only if no node has a complete one, run stiled --discard-log on all nodes, which frees all locks")
 	}
 	return AppendID([]byte{itemDetached}, NewID(nodeOf(s.ID), random)), nil
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -154,5 +155,44 @@ func (p *process) noteMembers() {
 func (s *Sim) checkRemoved(p *process) {
 	if slices.Contains(s.agreed.furthest.Voters, p.quorum.Engine().ID) && s.opt.Mutant == "" {
 		s.fail("n%d discards the log of a member", p.n.id)
+	}
+}
+
+// sampleAdvice is called by the monitor. A status is costly, so it is checked less often while all nodes know all members.
+func (s *Sim) sampleAdvice() {
+	if s.now%time.Second == 0 || !s.whole() {
+		s.checkAdvice()
+	}
+}
+
+// checkAdvice fails if a status advises to discard the log of a member, or to stop a member.
+func (s *Sim) checkAdvice() {
+	if s.opt.Mutant != "" {
+		return
+	}
+	alive := s.alive()
+	for _, n := range alive {
+		n.proc.noteMembers()
+	}
+	for _, n := range alive {
+		status := n.proc.member.Status()
+		for _, text := range append(status.Problems, status.Reason) {
+			s.checkAdviceAbout(n, n.proc.quorum.Engine().ID, text)
+		}
+		for _, peer := range status.Peers {
+			s.checkAdviceAbout(n, n.proc.quorum.IdentityOf(peer.ID), peer.Problem)
+		}
+	}
+}
+
+func (s *Sim) checkAdviceAbout(adviser *node, identity uint64, text string) {
+	harms := strings.Contains(text, "--discard-log") || strings.Contains(text, "stop it")
+	if !harms {
+		return
+	}
+	latest := s.agreed.furthest
+	members := slices.Concat(latest.Voters, latest.Learners)
+	if slices.Contains(members, identity) {
+		s.fail("n%d says of the member n%d: %s", adviser.id, identity&contract.MaxID, text)
 	}
 }

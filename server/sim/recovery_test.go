@@ -70,7 +70,7 @@ func TestForceNewClusterByMistake(t *testing.T) {
 	n.must(n.forceNewCluster())
 	n.start()
 	w.run(10 * time.Second)
-	if s := n.status(); s.Role != "joining" || !strings.Contains(s.Reason, "--discard-log") {
+	if s := n.status(); s.Role != "joining" || !strings.Contains(s.Reason, "--discard-log here") {
 		t.Errorf("the node is %s: %s", s.Role, s.Reason)
 	}
 	if w.try("held") != 0 {

@@ -86,6 +86,7 @@ func TestResizeWithFaults(t *testing.T) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := resize{change: change{newWorld(t, seed, 5, majority, func(p *plan) { p.longCut, p.slowBandwidth = 8*time.Second, 2000 })}}
+			r.watchAdvice()
 			for _, n := range r.nodes[:3] {
 				n.peers = three
 				n.start()

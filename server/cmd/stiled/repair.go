@@ -57,7 +57,7 @@ func repair(cfg *config.Config) (string, error) {
 		if kept == "" {
 			return fmt.Sprintf(discarded, "No file of the log was left. If the log is on a volume that is not mounted, empty that volume before you mount it again."), err
 		}
-		return fmt.Sprintf(discarded, "Moved the log to "+kept+". You can delete that directory."), err
+		return fmt.Sprintf(discarded, "Moved the log to "+kept+". Keep that directory until the node is ready again."), err
 	}
 	position, err := node.ForceNewCluster(cfg.StateDir)
 	if err != nil {
