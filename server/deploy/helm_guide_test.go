@@ -166,3 +166,30 @@ func TestKubernetesGuideDeployment(t *testing.T) {
 	}
 	c.want("no probe", candidate.ReadinessProbe == nil && candidate.LivenessProbe == nil && candidate.StartupProbe == nil, true)
 }
+
+// With the guide's values for TLS, the candidates get the CA certificate that the nodes mount.
+func TestKubernetesGuideDeploymentWithTLS(t *testing.T) {
+	guide := readKubernetesGuide(t)
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"values.yaml": guide.find(t, "(?s)```yaml\n(tls:\n.*?)```")[0][1]})
+	c := combination{T: t, rendered: renderInstall(t, append(guide.install(t), "--values", filepath.Join(dir, "values.yaml")))}
+	volumes := c.set.Spec.Template.Spec.Volumes
+	tls := volumes[slices.IndexFunc(volumes, func(v corev1.Volume) bool { return v.Name == "tls" })]
+
+	manifest := guide.find(t, "(?s)```yaml\n(apiVersion: \\S+\nkind: Deployment\n.*?)```")[0][1]
+	var deployment appsv1.Deployment
+	err := yaml.UnmarshalStrict([]byte(strings.ReplaceAll(manifest, "# - ", "- ")), &deployment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec := deployment.Spec.Template.Spec
+	candidate := spec.Containers[0]
+	authority := corev1.EnvVar{Name: "STILE_TLS_CA", Value: path.Join(candidate.VolumeMounts[0].MountPath, "ca.crt")}
+	c.want("the CA certificate", slices.Contains(candidate.Env, authority), true)
+	for _, command := range []string{
+		fmt.Sprintf(`kubectl -n %s get secret %s -o jsonpath='{.data.ca\.crt}' | base64 -d >ca.crt`, c.set.Namespace, tls.Secret.SecretName),
+		fmt.Sprintf("kubectl -n %s create secret generic %s --from-file=clients --from-file=ca.crt", deployment.Namespace, spec.Volumes[0].Secret.SecretName),
+	} {
+		guide.find(t, "(?m)^"+regexp.QuoteMeta(command))
+	}
+}
