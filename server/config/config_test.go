@@ -280,12 +280,12 @@ func TestFileThatIsWrong(t *testing.T) {
 		{"peers: [a:1, [b:2]]\n", `line 1: "peers" takes an address in each line`},
 		{"peers:\n- a:1\n-\n", `line 3: "peers" takes an address in each line`},
 		{"peers:\n- a:1\n- b: 2\n", `line 3: "peers" takes an address in each line`},
-		{"peers: [&x a:1, *x]\n", `line 1: "peers" takes an address in each line`},
+		{"peers: [&x a:1, *x]\n", "have the same address a:1"},
 		{"peers: ['', a:1]\n", `line 1: "peers" takes an address in each line`},
 		{"failback-delay: [auto]\n", `line 1: "failback-delay" takes a single value`},
 		{"secret: hunter2\n", `line 1: there is no setting "secret"`},
-		{"listen: 127.0.0.1:0\nlisten: 127.0.0.1:1\n", `"listen" already defined at line 1`},
-		{"<<: {listen: a, listen: b}\n", `"listen" already defined at line 1`},
+		{"listen: 127.0.0.1:0\nlisten: 127.0.0.1:1\n", `"listen" is in line 1 already`},
+		{"<<: {listen: a, listen: b}\n", `"listen" is in line 1 already`},
 		{"listen: [127.0.0.1:0, 127.0.0.1:1]\n", `line 1: "listen" takes a single value`},
 		{"listen:\n  host: a\n", `"listen" takes a single value`},
 		{"listen 127.0.0.1:0\n", "not a YAML file"},
@@ -773,14 +773,15 @@ func TestTemporary(t *testing.T) {
 func TestOnlyTheFirstRepeatIsReported(t *testing.T) {
 	clean(t)
 	repeats := strings.Repeat("  max-lease: 1h\n", 900)
-	for _, before := range []string{"# settings\n", "<<:\n", "<<:\n-\n", "?\n"} {
+	for _, before := range []string{"# settings\n", "<<:\n", "<<:\n-\n"} {
 		_, err := Parse([]string{"--config", file(t, before+repeats)}, new(bytes.Buffer))
 		first := strings.Count(before, "\n") + 1
-		want := fmt.Sprintf(`line %d: setting "max-lease" already defined at line %d: remove one of them`, first+1, first)
+		want := fmt.Sprintf(`line %d: "max-lease" is in line %d already: remove one of them`, first+1, first)
 		if err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("after %q, the error is %.200q, want %q", before, err, want)
 		}
 	}
+	refused(t, []string{"--config", file(t, "?\n"+repeats)}, `line 2: there is no setting ""`)
 	var names strings.Builder
 	for i := range maxSettings + 1 {
 		fmt.Fprintf(&names, "name%d: 1\n", i)

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/stile-lock/stile/server/internal/userfile"
+	"github.com/stile-lock/stile/server/internal/yamlwalk"
 )
 
 // yamlFile is a parsed settings file.
@@ -48,11 +49,10 @@ func readYAML(r io.Reader) (yamlFile, error) {
 		return f, nil // nothing but comments
 	}
 	if err == nil {
-		err = checkNames(&doc)
-		if err != nil {
+		err = f.readSettings(doc.Content[0])
+		if err != nil && doc.Content[0].Kind == yaml.MappingNode {
 			return f, fmt.Errorf("%s, %w", f.name, err)
 		}
-		err = doc.Decode(&f.settings)
 	}
 	if err != nil {
 		err = userfile.ExplainYAML(raw, err)
@@ -68,41 +68,39 @@ func readYAML(r io.Reader) (yamlFile, error) {
 	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
 		return f, fmt.Errorf("%s has more than one YAML document: settings after a line `---` would be ignored", f.name)
 	}
-	f.lines = map[string]int{}
-	for _, top := range doc.Content {
-		for i := 0; top.Kind == yaml.MappingNode && i < len(top.Content); i += 2 {
-			f.lines[top.Content[i].Value] = top.Content[i].Line
-		}
-	}
 	return f, nil
 }
 
 // maxSettings is far more than a node has.
 const maxSettings = 1000
 
-// checkNames refuses the first name that a mapping repeats, and a huge mapping. The decoder would compare all pairs
-// of names, and report each pair that is equal.
-func checkNames(n *yaml.Node) error {
-	lines := map[string]int{}
-	for i, child := range n.Content {
-		isName := n.Kind == yaml.MappingNode && i%2 == 0
-		if isName {
-			first, isRepeated := lines[child.Value]
-			if isRepeated {
-				return fmt.Errorf("line %d: setting %.80q already defined at line %d: remove one of them", child.Line, child.Value, first)
-			}
-			lines[child.Value] = child.Line
-		}
-		if len(lines) > maxSettings {
-			return fmt.Errorf("line %d: there are more than %d settings: give the right file", child.Line, maxSettings)
-		}
-		err := checkNames(child)
-		if err != nil {
-			return err
-		}
+// readSettings takes the settings from the top of a document. No alias is left in a value or in the items of a list,
+// and validate refuses whatever is nested more deeply.
+func (f *yamlFile) readSettings(top *yaml.Node) error {
+	f.settings, f.lines = map[string]yaml.Node{}, map[string]int{}
+	if isNull(top) {
+		return nil // a line `---`, and comments
 	}
-	return nil
+	var walker yamlwalk.Walker
+	return walker.EachPair(top, "the name of a setting, a colon, a space and a value", func(name, value *yaml.Node) (err error) {
+		if isNull(name) {
+			return nil // earlier releases ignore such an entry
+		}
+		if len(f.settings) == maxSettings {
+			return yamlwalk.ErrorAt(name, "there are more than %d settings: give the right file", maxSettings)
+		}
+		for i, item := range value.Content {
+			value.Content[i], err = walker.Visit(item)
+			if err != nil {
+				return err
+			}
+		}
+		f.settings[name.Value], f.lines[name.Value] = *value, name.Line
+		return nil
+	})
 }
+
+func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
 // notInFile are flags that are commands, not settings.
 var notInFile = []string{"config", "check", "discard-log", "force-new-cluster", "version", "help"}

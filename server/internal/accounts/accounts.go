@@ -3,7 +3,7 @@
 //
 //   - accounts.go: the accounts that are in force, and their rules
 //   - pause.go: how long an account pauses that is refused very often
-//   - file.go, yaml.go: parse the accounts file
+//   - file.go: parses the accounts file
 //   - secrets.go: which account gets a secret or a certificate
 //   - sharedkeys.go: the warning about accounts with the same keys
 package accounts

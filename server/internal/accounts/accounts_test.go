@@ -43,6 +43,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("a: &a {secret-file: s, keys: *a}")
 	f.Add(".d: &d {max-held: 5, watch: }\na: &a {<<: *d, secret-file: s, keys: a/}\nb: {<<: [*a, {watch: [w/]}], secret-file: s}\n")
 	f.Add("a: &a {<<: [*a, *a]}\n<<: *a")
+	f.Add("a: {&f secret-file: s, keys: &b b}\n*b : {*f : t, keys: &k [*b, *k]}")
 	from := Sources{
 		Secrets: func(path string) ([][]byte, error) { return [][]byte{[]byte(path)}, nil },
 		Taken:   func([]byte) string { return "" }, Certificates: true,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/spelling"
+	"github.com/stile-lock/stile/server/internal/yamlwalk"
 )
 
 // Limits of a file.
@@ -52,10 +53,6 @@ var (
 	fields    = []string{"secret-file", "certificate", "keys", "watch", "max-held", "max-waiting", "max-connections", "max-lease", "max-hold"}
 )
 
-func errorAt(n *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("line %d: "+format, append([]any{n.Line}, args...)...)
-}
-
 // Parse is ParseList and Load in one step.
 func Parse(raw []byte, from Sources) (*File, error) {
 	l, err := ParseList(raw, from.Certificates)
@@ -81,8 +78,8 @@ func ParseList(raw []byte, certificates bool) (*List, error) {
 	if !errors.Is(err, io.EOF) {
 		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
 	}
-	p := parser{certificates: certificates, credentials: map[*yaml.Node]string{}}
-	err = p.eachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
+	p := parser{certificates: certificates, credentials: map[place]string{}}
+	err = p.EachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -91,30 +88,33 @@ func ParseList(raw []byte, certificates bool) (*List, error) {
 
 // parser has the state of ParseList.
 type parser struct {
-	walker
+	yamlwalk.Walker
 	list         List
 	certificates bool
-	credentials  map[*yaml.Node]string // the account of each secret-file and certificate, by its name's node
+	credentials  map[place]string // the account of each secret-file and certificate, by the place of that name
 }
+
+// place is where something is written in the file.
+type place struct{ line, column int }
 
 func (p *parser) addAccount(name, settings *yaml.Node) error {
 	switch {
 	case strings.HasPrefix(name.Value, ".") && settings.Anchor != "":
 		return nil // a template: it counts where it is merged
 	case strings.HasPrefix(name.Value, "."):
-		return errorAt(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
+		return yamlwalk.ErrorAt(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
 	case !validName.MatchString(name.Value):
-		return errorAt(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
+		return yamlwalk.ErrorAt(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
 	case len(p.list.entries) == maxAccounts:
-		return errorAt(name, "there are more than %d accounts", maxAccounts)
+		return yamlwalk.ErrorAt(name, "there are more than %d accounts", maxAccounts)
 	}
 	e := entry{name: name.Value, rules: new(Rules)}
 	given := map[string]*yaml.Node{}
-	err := p.eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
+	err := p.EachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
 		setting := spelling.Name(field.Value, fields)
 		other := given[setting]
 		if other != nil {
-			return errorAt(field, "%.80q and %.80q in line %d are one setting: use one spelling", field.Value, other.Value, other.Line)
+			return yamlwalk.ErrorAt(field, "%.80q and %.80q in line %d are one setting: use one spelling", field.Value, other.Value, other.Line)
 		}
 		given[setting] = field
 		return p.set(&e, setting, field, value)
@@ -123,9 +123,9 @@ func (p *parser) addAccount(name, settings *yaml.Node) error {
 	case err != nil:
 		return err
 	case e.secretFile == "" && e.certificate == "":
-		return errorAt(name, "nobody could use %s: give it secret-file or certificate", e.name)
+		return yamlwalk.ErrorAt(name, "nobody could use %s: give it secret-file or certificate", e.name)
 	case len(e.rules.keys)+len(e.rules.watch) == 0:
-		return errorAt(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
+		return yamlwalk.ErrorAt(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
 	}
 	p.list.entries = append(p.list.entries, e)
 	return nil
@@ -143,10 +143,10 @@ func (p *parser) set(e *entry, setting string, field, n *yaml.Node) (err error) 
 		return err
 	}
 	if !slices.Contains(fields, setting) {
-		return errorAt(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
+		return yamlwalk.ErrorAt(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
 	}
 	if !isText(n) {
-		return errorAt(field, "%s takes a single value", field.Value)
+		return yamlwalk.ErrorAt(field, "%s takes a single value", field.Value)
 	}
 	switch setting {
 	case "secret-file":
@@ -170,18 +170,19 @@ func (p *parser) set(e *entry, setting string, field, n *yaml.Node) (err error) 
 		r.MaxHold, err = durationOf(n.Value, time.Second, "1s")
 	}
 	if err != nil {
-		return errorAt(field, "%s: %w", field.Value, err)
+		return yamlwalk.ErrorAt(field, "%s: %w", field.Value, err)
 	}
 	return nil
 }
 
 // claim refuses a secret-file or a certificate that an alias has already given to another account.
 func (p *parser) claim(account string, field *yaml.Node) error {
-	other, merged := p.credentials[field]
+	at := place{field.Line, field.Column}
+	other, merged := p.credentials[at]
 	if merged {
 		return fmt.Errorf("both %s and %s would get it from this line: give each account its own, and merge only what they share", other, account)
 	}
-	p.credentials[field] = account
+	p.credentials[at] = account
 	return nil
 }
 
@@ -195,22 +196,22 @@ func (p *parser) prefixesOf(n *yaml.Node) (prefixes, error) {
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Style&yaml.TaggedStyle == 0 {
 		return nil, nil
 	}
-	list := itemsOf(n)
+	list := yamlwalk.ItemsOf(n)
 	if len(list) > maxPrefixes {
-		return nil, errorAt(n, "a list has at most %d prefixes", maxPrefixes)
+		return nil, yamlwalk.ErrorAt(n, "a list has at most %d prefixes", maxPrefixes)
 	}
 	var all []string
 	for _, item := range list {
-		prefix, err := p.visit(item)
+		prefix, err := p.Visit(item)
 		if err != nil {
 			return nil, err
 		}
 		if !isText(prefix) {
-			return nil, errorAt(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
+			return nil, yamlwalk.ErrorAt(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
 		}
 		err = CheckPrefix(prefix.Value, "[billing/, reports/], with the brackets")
 		if err != nil {
-			return nil, errorAt(prefix, "%w", err)
+			return nil, yamlwalk.ErrorAt(prefix, "%w", err)
 		}
 		all = append(all, prefix.Value)
 	}

@@ -34,6 +34,19 @@ func TestMergesAndEmptyLists(t *testing.T) {
 	}
 }
 
+// The two accounts share the name of a setting, and not its line.
+func TestAliasAsName(t *testing.T) {
+	got := load(t, NewRegistry(), "a: {&file secret-file: x, keys: &b b}\n*b : {*file : y, keys: [*b, c]}")
+	want := load(t, NewRegistry(), "a: {secret-file: x, keys: b}\nb: {secret-file: y, keys: [b, c]}")
+	if got.digest != want.digest {
+		t.Errorf("the accounts %q have %+v, want %+v", got.names, got.rules, want.rules)
+	}
+	_, err := ParseList([]byte(".file: &file secret-file\na: &a {*file : x, keys: a/}\nb: *a"), true)
+	if err == nil || !strings.Contains(err.Error(), "line 2: secret-file: both a and b") {
+		t.Errorf("two accounts with the same line: %v", err)
+	}
+}
+
 func TestWrongMerges(t *testing.T) {
 	var doubling, sharing strings.Builder
 	doubling.WriteString(".0: &m0 {max-held: 1, watch: " + strings.Repeat("w", 200) + "}\n")
