@@ -558,7 +558,10 @@ public final class Stile implements AutoCloseable {
     return Optional.ofNullable(lazyResults.check(result, work, key));
   }
 
-  /** Calls {@link #lead(String, LockOptions, LockedRunnable)} with the default options. */
+  /**
+   * Calls {@link #lead(String, LockOptions, LockedRunnable)} with the default options. The work
+   * must not return while its service runs, because that ends the term.
+   */
   public void lead(String key, LockedRunnable<Exception> work) throws InterruptedException {
     lead(key, LockOptions.defaults(), work);
   }
@@ -566,6 +569,10 @@ public final class Stile implements AutoCloseable {
   /**
    * Runs work on this thread whenever this client is the leader, until the client is closed. The
    * leader is the holder of the key, and the token is its term.
+   *
+   * <p><b>The work must not return while its service runs</b>, because that ends the term. Let the
+   * work wait until it is interrupted, and then stop the service. The call warns once if the work
+   * returns within a second.
    *
    * <p>If the lease cannot be renewed, the lock counts as lost when a third of the lease is left,
    * 10 seconds at most. The work is interrupted, and has that time to stop before another leader
@@ -591,11 +598,16 @@ public final class Stile implements AutoCloseable {
     options.checkLimitsHolders("lead");
     Terms terms = options.leaderTerms(key);
     var backoff = new LeaderBackoff();
+    var leaderWork = new LeaderWork(work, driver::now);
     long pause = 0;
     boolean warnedOfValues = false;
     while (!driver.awaitEnd(Duration.ofMillis(pause)) || !closed) {
+      // Only the end of the pause shows that the work has not returned because the program stops.
+      if (!closed) {
+        leaderWork.warnIfReturnedAtOnce(driver.log(), key);
+      }
       try {
-        pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), work));
+        pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), leaderWork));
       } catch (ClientClosedException e) {
         if (closed) {
           return;

@@ -14,6 +14,7 @@
 // - LazyResults: work that would run only after its lock was released (13.33)
 // - Every, OnceJob, OnceResult: a job that runs once per period (13.23)
 // - LeaderBackoff: the pause of a candidate for leadership
+// - LeaderWork: the warning for a leader's work that returns at once (13.33)
 // - Holder, Watch: who holds a key (13.20)
 // - StileEvent, Hook: what the hook for events receives, and who calls it (13.34)
 // - StileException and the other exceptions: why calls fail (13.14)

@@ -338,10 +338,12 @@ public final class ReadmeTest {
   void leaderReportsALossAndAFailureAndLeadsAgain() throws Exception {
     midway = () -> RUNS.get() == 2 ? fail() : awaitInterrupt();
     try (var application = start("Election");
-        var warnings = new Warnings("leadership ended")) {
+        var warnings = new Warnings("leadership ended");
+        var mistakes = new Warnings("lead \"scheduler\"")) {
       awaitRuns(1);
       node.breakLock("scheduler");
       awaitRuns(3);
+      assertThat(mistakes.lines).isEmpty();
       await().atMost(PATIENCE).until(() -> warnings.lines.size() >= 2);
       assertThat(application.isRunning()).isTrue();
     }
