@@ -114,7 +114,10 @@ impl Acquire<Client> {
         block_on(self.client.turns(), self.into_async())
     }
 
-    /// Returns the lock, or `None` if others hold it.
+    /// Returns `Ok(Some(lock))`, or `Ok(None)` if others hold the lock.
+    ///
+    /// **`if let Ok(_guard) = ….if_free()` also runs its block beside the holder**, unlike that line
+    /// with `Mutex::try_lock`. Write `if let Some(_guard) = ….if_free()?`, or use `run_if_free`.
     pub fn if_free(self) -> Result<Option<Lock>> {
         block_on(self.client.turns(), self.into_async().if_free())
     }
@@ -133,6 +136,10 @@ impl Acquire<Client> {
     }
 
     /// Runs `work` whenever this client is the leader. `work` must return when its lock is lost.
+    ///
+    /// **`work` must not return while its service runs**, because that ends the term. Let it wait
+    /// with [`Lock::blocking_sleep`], and stop the service when that fails. The call warns once if
+    /// `work` returns `Ok` within a second.
     pub fn lead<E: Display>(self, work: impl FnMut(&Lock) -> Result<(), E>) -> Result<()> {
         let work = RefCell::new(work);
         block_on(self.client.turns(), self.into_async().lead(async |term| work.borrow_mut()(term)))
@@ -186,7 +193,10 @@ impl AcquireAll<Client> {
         block_on(self.each.client.turns(), self.into_async())
     }
 
-    /// Returns the locks, or `None` if others hold one of them.
+    /// Returns `Ok(Some(locks))`, or `Ok(None)` if others hold one of the locks.
+    ///
+    /// **`if let Ok(_guard) = ….if_free()` also runs its block beside the holder.** Write
+    /// `if let Some(_guard) = ….if_free()?`, or use `run_if_free`.
     pub fn if_free(self) -> Result<Option<Locks>> {
         block_on(self.each.client.turns(), self.into_async().if_free())
     }
