@@ -175,12 +175,18 @@ func (s *Sim) checkAdvice() {
 		n.proc.noteMembers()
 	}
 	for _, n := range alive {
+		if n.proc.paused {
+			continue // nobody can read its status
+		}
 		status := n.proc.member.Status()
 		for _, text := range append(status.Problems, status.Reason) {
 			s.checkAdviceAbout(n, n.proc.quorum.Engine().ID, text)
 		}
 		for _, peer := range status.Peers {
-			s.checkAdviceAbout(n, n.proc.quorum.IdentityOf(peer.ID), peer.Problem)
+			i := slices.IndexFunc(alive, func(other *node) bool { return other.id == int(peer.ID) })
+			if i >= 0 {
+				s.checkAdviceAbout(n, alive[i].proc.quorum.Engine().ID, peer.Problem)
+			}
 		}
 	}
 }
