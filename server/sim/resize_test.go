@@ -42,10 +42,21 @@ func (r *resize) roll(list contract.List, ids ...int) {
 		n.start()
 		r.trouble()
 		r.awaitReady(n)
-		key := fmt.Sprint("key", len(r.granted))
-		r.persist(request{op: protocol.OpAcquire, key: key, nonce: key, wait: protocol.NoQueue, lease: time.Hour})
-		r.granted = append(r.granted, key)
+		r.takeLock()
 	}
+}
+
+// takeLock tries another key if a repeated request is answered "spent", which grants nothing.
+func (r *resize) takeLock() {
+	for try := range 3 {
+		key := fmt.Sprint("key", len(r.granted), "try", try)
+		answer := r.persist(request{op: protocol.OpAcquire, key: key, nonce: key, wait: protocol.NoQueue, lease: time.Hour})
+		if answer.token != 0 {
+			r.granted = append(r.granted, key)
+			return
+		}
+	}
+	r.fail("no free key is granted")
 }
 
 func (r *resize) halt(n *node) {
