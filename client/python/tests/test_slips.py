@@ -19,7 +19,7 @@ import stile_lock as stile
 from stile_lock import _aio, _base, _client
 
 AT_ONCE = "the work has returned at once"
-UNUSED = "its result was never used"
+UNUSED = "has taken no lock"
 EXITED = "the job has called sys.exit(0)"
 
 
@@ -81,28 +81,21 @@ def test_a_term_that_ends_for_a_reason_gets_no_warning(
     assert logged(caplog, AT_ONCE) == []
 
 
-def test_work_that_catches_its_cancellation_gets_no_warning(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
-    async def work(_: object) -> Any:
-        task = asyncio.current_task()
-        assert task
-        task.cancel()
-        if task.cancelling() > 1:
-            await asyncio.Future()
-        with contextlib.suppress(asyncio.CancelledError):
-            await asyncio.Future()
-
-    async def main() -> None:
-        async with stile.AsyncClient(stile_node, retry_for=30) as locks:
-            await locks.lead("leader", work)
-
-    with pytest.raises(asyncio.CancelledError):
-        asyncio.run(main())
+@both_clients
+def test_work_that_returns_because_the_program_stops_gets_no_warning(
+    kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    locks = kind(stile_node, retry_for=30)
+    monkeypatch.setattr(locks, "_pause", lambda _: locks.close())
+    leading = locks.lead("leader", lambda _: None)
+    if leading:
+        asyncio.run(leading)
     assert logged(caplog, AT_ONCE) == []
 
 
-@pytest.mark.parametrize(("kind", "statement"), [(stile.Client, "with"), (stile.AsyncClient, "async with")])
+@both_clients
 def test_each_place_that_drops_a_result_of_lock_is_logged_once(
-    kind: Any, statement: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+    kind: Any, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stile_lock._unused._reported", set())
     locks = kind("127.0.0.1:1")
@@ -111,9 +104,8 @@ def test_each_place_that_drops_a_result_of_lock_is_logged_once(
         locks.lock(f"order/{number}")
         assert locks.lock_all(["a", "b"])
     first, second = logged(caplog, UNUSED)
-    assert first.startswith(f"{__file__}:{line + 2}: the call has not locked 'order/0'")
-    assert second.startswith(f"{__file__}:{line + 3}: the call has not locked 'a'")
-    assert f"`{statement}`" in first
+    assert first.startswith(f"the result of lock('order/0') is dropped at {__file__}:{line + 2},")
+    assert second.startswith(f"the result of lock('a', 'b') is dropped at {__file__}:{line + 3},")
 
 
 def test_a_used_result_of_lock_runs_no_finalizer(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
@@ -145,7 +137,7 @@ def test_an_unused_result_is_no_error_under_w_error_or_at_the_exit() -> None:
     program = "import stile_lock; locks = stile_lock.Client('127.0.0.1:1'); locks.lock('a')\nkept = locks.lock('b')"
     command = [sys.executable, "-W", "error", "-c", program]
     result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
-    assert result.stderr.startswith("<string>:1: the call has not locked 'a'")
+    assert result.stderr.startswith("the result of lock('a') is dropped at <string>:1,")
     assert all(UNUSED in line for line in result.stderr.splitlines())
 
 

@@ -18,11 +18,11 @@ class Cancellable(Generator[Any, Any, None]):
 
     def __init__(self, job: Coroutine[Any, Any, None]) -> None:
         self.cr_await = job  # as in a coroutine, for those who follow what a task waits for
-        self._before = cancelling()
+        self._before = _cancelling()
         self._groups: set[asyncio.TaskGroup] = set()  # each has left one cancellation of its own behind
 
     def cancellations(self) -> int:
-        return cancelling() - self._before - len(self._groups)
+        return _cancelling() - self._before - len(self._groups)
 
     def __await__(self) -> Cancellable:
         return self
@@ -54,6 +54,6 @@ class Cancellable(Generator[Any, Any, None]):
             self._groups.add(group)
 
 
-def cancelling() -> int:
+def _cancelling() -> int:
     task = asyncio.current_task()
     return task.cancelling() if task else 0

@@ -54,7 +54,7 @@ from ._machine.resume import Resume
 from ._machine.several import AcquireAll
 from ._once import OnceResult
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
-from ._unused import watched
+from ._unused import Unused
 from ._work import Unfinished, check_result, check_synchronous
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -230,6 +230,8 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
     def __init__(self, acquire: Callable[[], H], keys: Sequence[str | bytes] = ()) -> None:
         self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
+        self._unused = Unused(self, Unused.warn)
+        self._unused.keys = keys
 
     def __call__(self, func: F) -> F:
         self._unused = None
@@ -293,13 +295,12 @@ class Client(BaseClient):
         raises LeaseLost if the lock was lost meanwhile, unless the block raised an error itself. Call lock() for each
         block: a second block that enters the same result meanwhile raises RuntimeError.
         """
-        block = Block(
+        return Block(
             lambda: self.acquire(
                 key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             (key,),
         )
-        return watched(block, "with")
 
     @overload
     def locked(
@@ -546,13 +547,12 @@ class Client(BaseClient):
     ) -> Block[LockSet]:
         """Is lock for several keys: see acquire_all."""
         listed = list(to_keys(keys).values())
-        block = Block(
+        return Block(
             lambda: self.acquire_all(
                 listed, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             listed,
         )
-        return watched(block, "with")
 
     def acquire_all(
         self,
@@ -739,9 +739,9 @@ class Client(BaseClient):
                     report.failed(began, error)
             if self._closed:
                 return
-            if is_short:
-                report.returned_at_once("lock.lost is set")
             self._pause(pauses.after(began))
+            if is_short and not self._closed:  # only now is it clear that the program is not stopping
+                report.returned_at_once("lock.lost is set")
 
     def once(
         self,
@@ -795,7 +795,8 @@ class Client(BaseClient):
         repeat the work. Work that releases its own lock is not recorded either, which is logged.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
-        sys.exit(0) does not count as done, so call a command of click with standalone_mode=False.
+        sys.exit(0) does not count as done, so call a command of click with standalone_mode=False, and raise an
+        exception if that returns a status other than 0.
         """
         check_synchronous(work)
         driver, loss = self._drive(), Loss()

@@ -24,6 +24,7 @@ from ._machine import wire
 from ._machine.grant import Grant
 from ._machine.keep import Keep
 from ._machine.machine import Machine
+from ._unused import Unused
 from ._work import spans_of
 
 T = TypeVar("T")
@@ -350,9 +351,8 @@ class BaseBlock(Guarded, Generic[H]):
     """What the results of lock() have in common. One block at a time may use such a result."""
 
     _in_use: threading.Lock
-    _keys: Sequence[str | bytes]
     _lock: H | None = None
-    _unused: object = None  # warns if it is still there when the result is dropped: see watched
+    _unused: Unused | None  # warns if it is still there when the result is dropped
 
     def _begin(self) -> None:
         self._unused = None

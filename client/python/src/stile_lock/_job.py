@@ -39,8 +39,9 @@ class Job:
             error.args = (f"once {self._key!r}: {NOT_RECORDED}, so it may run again: {error}",)
         elif self._is_own_exit(error):
             self._warn(
-                "the job has called sys.exit(0), so it may run again. Let the job return, and call a command of click "
-                "with standalone_mode=False"
+                "the job has called sys.exit(0), so it may run again. Let a job that has succeeded return. Call a "
+                "command of click with standalone_mode=False, and raise an exception if that returns a status other "
+                "than 0"
             )
 
     def _is_own_exit(self, error: BaseException | None) -> bool:
