@@ -113,6 +113,7 @@ test("lead doesn't warn of work that has lasted, failed, lost its lock or was to
 		lost: (lock) => server.breakLock(lock.key) && lock.keep().catch(() => {}),
 		lostUnnoticed: (lock) => server.breakLock(lock.key),
 		stopped: (_lock, _locks, stop) => stop.abort("enough"),
+		stoppedSoon: (_lock, _locks, stop) => setImmediate(() => stop.abort("enough")),
 		closed: (_lock, locks) => void locks.close(),
 	};
 	const candidates = Object.entries(firstTerms).map(async ([key, firstTerm]) => {
