@@ -71,9 +71,9 @@ func TestCheckOfACluster(t *testing.T) {
 		return strings.Contains(run(t, c.env(), "check").stdout, c.nodes[0].addr+" serves")
 	})
 	run(t, c.env(), "check").want(t, 0, c.nodes[1].addr+" redirects to "+c.nodes[0].addr, "3 nodes of the cluster")
-	run(t, c.env(), "check", "--addrs", c.nodes[0].addr).want(t, 0, "lead to only one node")
-	run(t, c.env(), "check", "--addrs", c.nodes[1].addr).want(t, 0, "lead to only one node")
-	run(t, c.env(), "check", "--addrs", balancerOf(t, c.nodes[0])).want(t, 0, "stop "+c.nodes[0].addr+" and check again")
+	run(t, c.env(), "check", "--addrs", c.nodes[0].addr).want(t, 0, "name only one node")
+	run(t, c.env(), "check", "--addrs", c.nodes[1].addr).want(t, 0, "name only one node")
+	run(t, c.env(), "check", "--addrs", balancerOf(t, c.nodes[0])).want(t, 0, "stop "+c.nodes[0].addr+", and check")
 	run(t, c.env(), "check", "--addrs", c.nodes[1].addr+","+startNode(t).addr).want(t, 1, "2 lock tables")
 
 	c.nodes[0].kill()

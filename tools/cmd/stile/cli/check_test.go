@@ -27,7 +27,7 @@ func TestCheckSaysThatTheDefaultIsNotShared(t *testing.T) {
 }
 
 func TestCheckClaimsOnlyWhatTheHellosShow(t *testing.T) {
-	const oneNode, forwarded = "note  no failover: the addresses lead to only one node", "to test the failover, stop a:1 and check again"
+	const oneNode, forwarded = "note  no failover: the addresses name only one node", "to test the failover, stop a:1, and check"
 	serves := func(addr, ip, node string) *probe.Target {
 		return &probe.Target{Addr: addr, IP: ip, Serves: true, InCluster: true, Nodes: []string{node}}
 	}
@@ -60,6 +60,7 @@ func TestCheckClaimsOnlyWhatTheHellosShow(t *testing.T) {
 
 func TestCheckAdvisesOtherSettingsOnlyIfNoNodeAcceptsThem(t *testing.T) {
 	works := &probe.Target{Addr: "a:1", Serves: true, InCluster: true, Nodes: []string{"a:1"}}
+	waits := &probe.Target{Addr: "a:1", Nodes: []string{"a:1"}, Err: &client.ServerError{Code: protocol.CodeNoActive}}
 	for _, failure := range []error{
 		io.EOF,
 		tls.RecordHeaderError{},
@@ -75,6 +76,10 @@ func TestCheckAdvisesOtherSettingsOnlyIfNoNodeAcceptsThem(t *testing.T) {
 		lines, err := reportOf(probe.Result{Targets: []*probe.Target{fails, works}, Tables: []*probe.Target{works}})
 		if advisesAFlag(err) || strings.Contains(fmt.Sprint(lines), "failover") {
 			t.Errorf("%v beside a node that works: %v %v", failure, lines, err)
+		}
+		_, err = reportOf(probe.Result{Targets: []*probe.Target{fails, waits}})
+		if advisesAFlag(err) {
+			t.Errorf("%v beside a node that waits for it: %v", failure, err)
 		}
 	}
 }
