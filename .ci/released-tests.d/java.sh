@@ -17,12 +17,12 @@ released_java() {
   tree=$work/java-$commit
   java=$tree/client/java
   copy "$tree" client/java LICENSE
-  # The tests also read the release's vectors, and compile its examples.
+  # The tests also read the release's vectors, and compile its examples and its README.
   for entry in "$release"/*; do
     [ -e "$tree/${entry##*/}" ] || ln -s "$entry" "$tree"
   done
   rm -rf "$java"/*/src/test "$java/examples"
-  cp -R "$release/client/java/examples" "$java"
+  cp -R "$release"/client/java/{examples,README.md} "$java"
   for module in stile-lock stile-shedlock stile-spring stile-testing; do
     [ -d "$release/client/java/$module/src/test" ] || continue
     cp -R "$release/client/java/$module/src/test" "$java/$module/src"
