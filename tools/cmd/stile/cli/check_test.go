@@ -27,7 +27,7 @@ func TestCheckSaysThatTheDefaultIsNotShared(t *testing.T) {
 }
 
 func TestCheckClaimsOnlyWhatTheHellosShow(t *testing.T) {
-	const oneNode, forwarded = "note  no failover: the addresses name only one node", "to test the failover, stop a:1, and check"
+	const oneNode, forwarded = "note  no failover: the addresses name only one node", "If that node has peers, test the failover: stop a:1, and check"
 	serves := func(addr, ip, node string) *probe.Target {
 		return &probe.Target{Addr: addr, IP: ip, Serves: true, InCluster: true, Nodes: []string{node}}
 	}
