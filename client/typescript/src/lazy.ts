@@ -15,6 +15,9 @@ export const RETURNED_AT_ONCE =
 const AT_ONCE = 1000; // a leader's work that returns sooner has probably only started a service
 const MAX_SKIPPED = 8; // bounds the search for a promise in a long array
 
+/** `Object.getOwnPropertyDescriptor` finds a getter too, but takes 2 % of the time of a lock. */
+const getterOf: (this: object, index: number) => unknown = Reflect.get(Object.prototype, "__lookupGetter__");
+
 /** Refuses a missing function, or a generator function, before the call waits for its lock. */
 export function checkWork(work: unknown): void {
 	if (typeof work !== "function") {
@@ -34,14 +37,14 @@ export function checkResult(result: unknown): string | undefined {
 		return undefined;
 	}
 	const isAsyncIterable = Symbol.asyncIterator in result;
+	if (Array.isArray(result) && !isAsyncIterable) {
+		return beginsWithPromise(result) ? PROMISES : undefined;
+	}
 	if ((isAsyncIterable || Symbol.iterator in result) && isGenerator(result)) {
 		throw new TypeError(`the work returned a generator, which would run after the lock was released. ${REMEDY}`);
 	}
 	if ("subscribe" in result && isObservable(result)) {
 		return OBSERVABLE;
-	}
-	if (Array.isArray(result) && beginsWithPromise(result)) {
-		return PROMISES;
 	}
 	return isAsyncIterable ? STREAM : undefined;
 }
@@ -58,7 +61,7 @@ export function hasReturnedAtOnce(workMs: number, signal: AbortSignal): boolean 
 function beginsWithPromise(array: readonly unknown[]): boolean {
 	const end = Math.min(array.length, MAX_SKIPPED + 1);
 	for (let index = 0; index < end; index++) {
-		const element: unknown = Object.getOwnPropertyDescriptor(array, index)?.value; // runs no getter
+		const element = getterOf.call(array, index) ? undefined : array[index];
 		if (element) {
 			return types.isPromise(element);
 		}
