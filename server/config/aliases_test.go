@@ -31,6 +31,7 @@ var aliasSamples = map[string]string{
 	"<<: [&a {admin: a:1}, {admin: b:1, http: c:1}, *a]":    "admin: a:1\nhttp: c:1",
 	"<<: [&a {admin: a:1}, {<<: *a, http: c:1}]\nhttp: d:1": "admin: a:1\nhttp: d:1",
 	"~: &me a:1\nlisten: *me":                               "listen: a:1",
+	"!!binary bGlzdGVu: a:1\n<<: [{}, {listen: b:1}]":       "listen: a:1",
 	"---\n# no settings\n":                                  "# no settings",
 }
 
@@ -51,14 +52,22 @@ func TestAliasStandsForItsValue(t *testing.T) {
 	}
 }
 
+// Written out, this file would have 10^100 settings.
+func TestDeepMergesTakeLinearTime(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("<<:\n- &m0 {admin: a:1}\n")
+	for i := range 100 {
+		fmt.Fprintf(&text, "- &m%d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
+	}
+	got, err := valuesOf(text.String())
+	if err != nil || !maps.Equal(got, map[string]string{"admin": "a:1"}) {
+		t.Errorf("the settings are %v, and the error is %v", got, err)
+	}
+}
+
 // An error names the line of the alias, because the value is right where it is written.
 func TestWrongAliases(t *testing.T) {
 	clean(t)
-	var nested strings.Builder
-	nested.WriteString("<<:\n- &m0 {admin: " + strings.Repeat("a", 1000) + "}\n")
-	for i := range 12 {
-		fmt.Fprintf(&nested, "- &m%d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
-	}
 	repeated := "listen: &me " + strings.Repeat("a", 1<<16) + "\npeers: [" + strings.Repeat("*me, ", 300) + "]"
 	for text, want := range map[string]string{
 		"listen: &me 127.0.0.1:1\nmax-lease: *me":                 `but got "127.0.0.1:1"`,
@@ -70,10 +79,9 @@ func TestWrongAliases(t *testing.T) {
 		"listen: &me 127.0.0.1:1\npeers: *me #0, 127.0.0.1:2#1":   "these peers would be ignored",
 		"listen: &me 127.0.0.1:1\n<<: *me":                        "line 2: want after << an alias of settings",
 		"\n<<: {lisen: 127.0.0.1:1}":                              `line 2: there is no setting "lisen"`,
-		"&all {<<: *all}":                                         "line 1: merges are nested more than 16 deep",
+		"&all {<<: *all}":                                         "line 1: an entry can't merge itself",
 		"advertise: *me\nlisten: &me 127.0.0.1:1":                 "unknown anchor 'me'",
-		nested.String(): "with its aliases written out, the file would have more than 16 MiB",
-		repeated:        "line 2: with its aliases written out",
+		repeated: "line 2: with its aliases written out",
 	} {
 		refused(t, []string{"--config", file(t, text)}, want)
 	}

@@ -95,7 +95,14 @@ func (f *yamlFile) readSettings(top *yaml.Node) error {
 				return err
 			}
 		}
-		f.settings[name.Value], f.lines[name.Value] = *value, name.Line
+		setting := name.Value
+		if name.Tag == "!!binary" {
+			_ = name.Decode(&setting) // validate refuses a name that is not base64
+		}
+		_, isGiven := f.settings[setting]
+		if !isGiven {
+			f.settings[setting], f.lines[setting] = *value, name.Line
+		}
 		return nil
 	})
 }

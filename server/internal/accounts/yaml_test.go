@@ -47,12 +47,22 @@ func TestAliasAsName(t *testing.T) {
 	}
 }
 
-func TestWrongMerges(t *testing.T) {
-	var doubling, sharing strings.Builder
-	doubling.WriteString(".0: &m0 {max-held: 1, watch: " + strings.Repeat("w", 200) + "}\n")
-	for i := range 12 {
-		fmt.Fprintf(&doubling, ".%d: &m%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
+// Each account gets a template once, however often and however deeply it merges that template.
+func TestDeepMergesTakeLinearTime(t *testing.T) {
+	var text strings.Builder
+	text.WriteString(".0: &m0 {max-held: 1, keys: k/}\n")
+	for i := range 100 {
+		fmt.Fprintf(&text, ".%d: &m%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
 	}
+	got := load(t, NewRegistry(), text.String()+"a: {<<: *m100, secret-file: x}\nb: {<<: *m100, secret-file: y}")
+	want := load(t, NewRegistry(), "a: {max-held: 1, keys: k/, secret-file: x}\nb: {max-held: 1, keys: k/, secret-file: y}")
+	if got.digest != want.digest {
+		t.Errorf("the accounts %q have %+v, want %+v", got.names, got.rules, want.rules)
+	}
+}
+
+func TestWrongMerges(t *testing.T) {
+	var sharing strings.Builder
 	sharing.WriteString(".list: &list [" + strings.Repeat(strings.Repeat("k", 255)+", ", maxPrefixes) + "]\n")
 	for i := range 100 {
 		fmt.Fprintf(&sharing, "a%d: {secret-file: a, keys: *list}\n", i)
@@ -73,7 +83,6 @@ func TestWrongMerges(t *testing.T) {
 		"a: {max_held: 1, <<: {max-held: 2}}": "are one setting",
 		"a: {max-lease: 1M}":                  "max-lease: want a duration",
 		"a: {secret-file: x, keys: }":         "may do nothing",
-		doubling.String() + "a: {<<: *m12}":   "more than 16 MiB",
 		sharing.String():                      "more than 16 MiB",
 	} {
 		_, err := ParseList([]byte(text), true)

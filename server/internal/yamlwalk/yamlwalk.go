@@ -9,11 +9,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Limits of aliases, by which a small file can stand for a huge or an endless one.
+// The limit of aliases, by which a small file can stand for a huge one.
 const (
-	maxExpanded   = 16 << 20 // bytes
-	maxMergeDepth = 16
-	bytesPerNode  = 4 // what counts for the punctuation around a value
+	maxExpanded  = 16 << 20 // bytes
+	bytesPerNode = 4        // what counts for the punctuation around a value
 )
 
 // ErrorAt returns an error that names the line of the node.
@@ -52,7 +51,7 @@ func ItemsOf(n *yaml.Node) []*yaml.Node {
 // override. want describes the mapping for an error.
 func (w *Walker) EachPair(n *yaml.Node, want string, f func(name, value *yaml.Node) error) error {
 	given := map[string]bool{}
-	return w.eachMergedPair(n, want, 0, func(name, value *yaml.Node) error {
+	return w.eachMergedPair(n, want, map[*yaml.Node]bool{}, func(name, value *yaml.Node) error {
 		if given[name.Value] {
 			return nil
 		}
@@ -61,14 +60,24 @@ func (w *Walker) EachPair(n *yaml.Node, want string, f func(name, value *yaml.No
 	})
 }
 
-// eachMergedPair calls f for all entries of a mapping, those that override others first.
-func (w *Walker) eachMergedPair(n *yaml.Node, want string, depth int, f func(name, value *yaml.Node) error) error {
-	switch {
-	case n.Kind != yaml.MappingNode:
+// eachMergedPair calls f for all entries of a mapping, those that override others first. finished has the
+// mappings that it has begun, by their first name, which an alias shares with its value.
+func (w *Walker) eachMergedPair(n *yaml.Node, want string, finished map[*yaml.Node]bool, f func(name, value *yaml.Node) error) error {
+	if n.Kind != yaml.MappingNode {
 		return ErrorAt(n, "want %s", want)
-	case depth > maxMergeDepth:
-		return ErrorAt(n, "merges are nested more than %d deep: does this entry merge itself?", maxMergeDepth)
 	}
+	if len(n.Content) == 0 {
+		return nil
+	}
+	first := n.Content[0]
+	isFinished, isBegun := finished[first]
+	switch {
+	case isFinished:
+		return nil // a second merge adds nothing
+	case isBegun:
+		return ErrorAt(n, "an entry can't merge itself: name another one after <<")
+	}
+	finished[first] = false
 	lines := map[string]int{}
 	var merged []*yaml.Node
 	for pair := range slices.Chunk(n.Content, 2) {
@@ -101,10 +110,11 @@ func (w *Walker) eachMergedPair(n *yaml.Node, want string, depth int, f func(nam
 		if err != nil {
 			return err
 		}
-		err = w.eachMergedPair(mapping, "after << an alias of settings, like *defaults, or a list of such aliases", depth+1, f)
+		err = w.eachMergedPair(mapping, "after << an alias of settings, like *defaults, or a list of such aliases", finished, f)
 		if err != nil {
 			return err
 		}
 	}
+	finished[first] = true
 	return nil
 }
