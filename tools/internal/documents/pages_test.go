@@ -39,6 +39,23 @@ func TestReleasedPagesRemain(t *testing.T) {
 	}
 }
 
+// The site redirects such a page, and the browser keeps the anchor.
+func TestMovedPageKeepsItsAnchors(t *testing.T) {
+	texts := documents(t)
+	released := git(t, "show", "1e919b17:docs/one-address.md")
+	sections := regexp.MustCompile(`(?m)^## (.+)$`).FindAllStringSubmatch(released, -1)
+	if len(sections) == 0 {
+		t.Fatal("the released page has no sections")
+	}
+	for _, section := range sections {
+		for _, page := range []string{"docs/one-address.md", "docs/proxies.md"} {
+			if !hasAnchor(texts[page], anchorOf(section[1])) {
+				t.Errorf("%s has no anchor for the released section %q", page, section[1])
+			}
+		}
+	}
+}
+
 // printedAddresses are the sections of the manual to which released programs, charts and packages send their users.
 var printedAddresses = []string{
 	"docs/install.md#until-the-first-release",
