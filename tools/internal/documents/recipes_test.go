@@ -12,6 +12,7 @@ type choice struct{ page, phrase string }
 
 // excused has the recipes for which no test calls recipe, each with the reason.
 var excused = map[choice]string{
+	{"client/java/README.md", "exclusiveContent"}:         "it needs Gradle",
 	{"docs/conformance.md", "// stile_test.go"}:           ".ci/installs runs it",
 	{"docs/kubernetes.md", "[stile, lock, report,"}:       "it needs Kubernetes; TestKubernetesGuidePod compares it with the chart",
 	{"docs/kubernetes.md", "[stile, lead, scheduler,"}:    "it needs Kubernetes; TestKubernetesGuideDeployment compares it with the chart",

@@ -51,8 +51,9 @@ public final class ReadmeTest {
   private static final Duration PATIENCE = Duration.ofSeconds(60);
   private static final String SOURCE =
       """
+      %s
       import io.github.stilelock.*;
-      import io.github.stilelock.spring.*;
+      import io.github.stilelock.spring.SkipIfBusy;
       import io.github.stilelock.spring.ReadmeTest.*;
       import jakarta.annotation.PreDestroy;
       import org.springframework.beans.factory.annotation.Autowired;
@@ -60,7 +61,6 @@ public final class ReadmeTest {
       import org.springframework.context.event.EventListener;
       import org.springframework.scheduling.annotation.Scheduled;
       import org.springframework.stereotype.Component;
-      import org.springframework.transaction.annotation.Transactional;
 
       class Shipping {
         Orders orders = new Orders();
@@ -167,9 +167,11 @@ public final class ReadmeTest {
 
   @BeforeAll
   static void compile(@TempDir Path directory) throws Exception {
+    String[] importsAndMethod = recipe("client/java/README.md", "public void ship").split("\n\n", 2);
     String source =
         SOURCE.formatted(
-            recipe("client/java/README.md", "public void ship"),
+            importsAndMethod[0],
+            importsAndMethod[1],
             recipe("client/java/README.md", "public void cleanUp"),
             recipe("client/java/README.md", "class Invoicing"),
             recipe("client/java/README.md", "class Election"));
