@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -44,8 +43,8 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// guides has, for each command, a link to the page that explains it. The reference gives that link
-// in place of the command's long help, which would repeat the page. TestLinks checks the links.
+// guides has, for each command, a link to the page that explains it. The reference leaves out
+// the command's long help, which would repeat that page. TestLinks checks the links.
 var guides = map[string]string{
 	"lock":        "[Run a command under a lock](command-line.md#run-a-command-under-a-lock)",
 	"once":        "[Cron jobs](cron-jobs.md)",
@@ -53,24 +52,21 @@ var guides = map[string]string{
 	"acquire":     scriptsGuide,
 	"keep":        scriptsGuide,
 	"release":     scriptsGuide,
-	"holder":      "[See who is in the way](command-line.md#see-who-is-in-the-way)",
+	"holder":      "[Who holds a key](patterns.md#who-holds-a-key)",
 	"key-of":      "[Keys](clients.md#keys)",
 	"check":       "[Check that locks work](command-line.md#check-that-locks-work)",
 	"status":      "[The status](monitoring.md#the-status)",
-	"keys":        "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
+	"keys":        "[Who is in the way](stuck-locks.md#who-is-in-the-way)",
 	"history":     "[Who held it](accounts.md#who-held-it)",
 	"break":       "[Breaking a lock](stuck-locks.md#breaking-a-lock)",
 	"handoff":     "[Move the active role](cluster.md#move-the-active-role)",
-	"top":         "[Watch the cluster live](monitoring.md#watch-the-cluster-live)",
+	"top":         "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
 	"bench":       "[Measure your own servers](performance.md#measure-your-own-servers)",
 	"accounts":    "[See the quotas](accounts.md#see-the-quotas)",
 	"old-secrets": "[Change an account's secret](accounts.md#change-an-accounts-secret)",
 }
 
 const scriptsGuide = "[Locks for scripts](command-line.md#locks-for-scripts)"
-
-// beyondGuide lists the commands whose long help has details that their guide leaves out.
-var beyondGuide = []string{"keys", "top", "bench"}
 
 // reference describes all commands and flags in Markdown.
 func reference(app *kong.Application) string {
@@ -126,19 +122,6 @@ func (m *markdown) command(n *kong.Node) {
 	}
 	m.WriteString("\n\n```text\nstile " + n.Name + shelldoc.PlainSynopsis(n) + "\n```\n\n")
 	m.parameters(n)
-	if !hasGuide || slices.Contains(beyondGuide, n.Name) {
-		m.longHelp(n)
-	}
-}
-
-func (m *markdown) longHelp(n *kong.Node) {
-	for paragraph := range strings.SplitSeq(n.Detail, "\n\n") {
-		if strings.HasPrefix(paragraph, "    ") {
-			m.WriteString("```text" + strings.ReplaceAll("\n"+paragraph, "\n    ", "\n") + "\n```\n\n")
-		} else {
-			m.WriteString(m.prose(paragraph) + "\n\n")
-		}
-	}
 }
 
 // parameters writes the table of a command's arguments and flags. One row names all flags that
