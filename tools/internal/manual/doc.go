@@ -1,7 +1,8 @@
 // Package manual tests the examples of the manual: it runs a page's commands as they stand, and
 // compares what they print with what the page shows. To test a page, add it to the list in
 // manual_linux_test.go. The shell recipes of the other blocks and of --help run in
-// recipes_linux_test.go, with stand-ins for the reader's programs.
+// recipes_linux_test.go, with stand-ins for the reader's programs. A page can have a sequel in
+// testdata, with further steps in the same format.
 //
 //	go test ./tools/internal/manual -v -run TestPages/tutorial    # -v prints the real output
 //

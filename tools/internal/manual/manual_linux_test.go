@@ -31,6 +31,12 @@ var pages = []string{
 	"docs/oauth-refresh.md",
 }
 
+// sequels has further steps for a page, which test what the page only says.
+var sequels = map[string]string{
+	"docs/semaphores.md":    "testdata/semaphores.md",
+	"docs/oauth-refresh.md": "testdata/oauth-refresh.md",
+}
+
 const (
 	root        = "../../.."
 	repeatLimit = time.Minute
@@ -63,6 +69,11 @@ func TestPages(t *testing.T) {
 			t.Parallel()
 			text, err := os.ReadFile(filepath.Join(root, page))
 			ok(t, err)
+			if sequels[page] != "" {
+				sequel, err := os.ReadFile(sequels[page])
+				ok(t, err)
+				text = append(text, sequel...)
+			}
 			steps, err := parse(string(text))
 			ok(t, err)
 			stalls := rig.WatchStalls()
