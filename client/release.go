@@ -20,8 +20,8 @@ import (
 //
 // Release a lost lock too: if its grant still stands, as after [MaxHold], a soft break or
 // [Client.Close], that passes the key on. The error is then ErrLeaseLost or ErrClosed, with the
-// outcome [Happened]. A release after the end of the lease is also logged, because
-// defer drops the error.
+// outcome [Happened]. If a release fails after the end of the lease, the client also
+// logs a warning, because defer drops the error.
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error { return l.release(ctx, false) }
