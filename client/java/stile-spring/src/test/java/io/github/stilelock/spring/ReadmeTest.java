@@ -167,7 +167,8 @@ public final class ReadmeTest {
 
   @BeforeAll
   static void compile(@TempDir Path directory) throws Exception {
-    String[] importsAndMethod = recipe("client/java/README.md", "public void ship").split("\n\n", 2);
+    String[] importsAndMethod =
+        recipe("client/java/README.md", "public void ship").split("\n\n", 2);
     String source =
         SOURCE.formatted(
             importsAndMethod[0],
