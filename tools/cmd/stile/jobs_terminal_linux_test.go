@@ -106,7 +106,8 @@ func sideBySideRows() map[string]row {
 	for name, c := range map[string]struct{ needs, line string }{
 		"ampersand": {"bash", "sh one & sh two & wait"},
 		"xargs":     {"xargs", "echo one two | xargs -P 2 -n 1 sh"},
-		"make":      {"make", `printf 'all: one two\n.PHONY: one two\none two:\n\tsh $@\n' >Makefile; MAKEFLAGS= make -j 2`},
+		// If a child dies just as GNU Make 4.3 gets SIGINT, make can exit with 2, and bash would go on without the trap.
+		"make": {"make", `trap 'exit 130' INT; printf 'all: one two\n.PHONY: one two\none two:\n\tsh $@\n' >Makefile; MAKEFLAGS= make -j 2`},
 	} {
 		r := row{
 			command: "sh work first", where: atAnyPrompt, needs: c.needs, caller: writeScripts + c.line + "\necho $? >went-on",
