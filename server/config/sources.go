@@ -99,7 +99,7 @@ func (f *yamlFile) readSettings(top *yaml.Node) error {
 		if name.Tag == "!!binary" {
 			_ = name.Decode(&setting) // validate refuses a name that is not base64
 		}
-		_, isGiven := f.settings[setting]
+		_, isGiven := f.settings[setting] // the walker compares names as they are written, not as they decode
 		if !isGiven {
 			f.settings[setting], f.lines[setting] = *value, name.Line
 		}
