@@ -28,6 +28,18 @@ s/^\t"github.com\/stile-lock\/stile\/client\/internal\/memnet"\n//m unless /memn
 # A name does not prove that the holder is this process (SPEC.md 13.27).
 s/defaultName\(\), one, 1, "the holder \Kis this process/has the name of this process/;
 
+# The runtime's own count takes in goroutines that have just ended, so their stacks are counted.
+if (s/\bruntime\.NumGoroutine\(\)/goroutines()/g) {
+  s/^import \(\n\K/\t"bytes"\n/m;
+  $_ .= <<'GO';
+
+func goroutines() int {
+	stacks := make([]byte, 1<<20)
+	return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("\ngoroutine ")) + 1
+}
+GO
+}
+
 # The tests of client/internal/machine have these cases.
 s/^\t+if len\(c\.unawaited\) > 0 \{\n.*\n\t+\}\n//m;
 s/\n^func Test(?:RedirectPause|RetryPause|TooManyCalls)\b.*?^\}\n//msg;
