@@ -1,8 +1,9 @@
 # The settings of stiled as a service: flag names without the dashes, see
 # `stiled --help` or stiled(1). Unknown settings are errors.
 #
-# After a change here, check the file and restart the node. In a cluster, restart one node at
-# a time, lowest priority first, and wait until it is ready (`systemctl` returns sooner):
+# After a change here, check the file and restart the node. In a cluster, first check that
+# `stile status` reports no problems. Then restart one node at a time, lowest priority first,
+# and wait until it is ready (`systemctl` returns sooner):
 #
 #   sudo -u stile stiled --config /etc/stile/stiled.yaml --check
 #   systemctl restart stiled &&
