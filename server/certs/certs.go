@@ -51,6 +51,7 @@ type loaded struct {
 	server, admin, dial *tls.Config
 	warnings            []string
 	expiries            []Expiry
+	clientCAs, peerCAs  []string
 }
 
 // Open loads the files. It returns an error for a certificate that clients or peers would refuse.
@@ -100,6 +101,13 @@ func (c *Certs) Dial(host string) *tls.Config {
 // Mutual reports whether clients and peers need a certificate.
 func (c *Certs) Mutual() bool { return c.files.ClientCA != "" }
 
+// Authorities returns the CA certificates, in DER, that this node trusts for clients and for the peers that it dials.
+// The system's authorities are not among them.
+func (c *Certs) Authorities() (ofClients, ofPeers []string) {
+	l := c.now.Load()
+	return l.clientCAs, l.peerCAs
+}
+
 // Leaf is this node's own certificate.
 func (c *Certs) Leaf() *x509.Certificate { return c.now.Load().leaf }
 
@@ -129,6 +137,8 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 			return nil, err
 		}
 		ca, l.expiries = clients, addFirstExpiry(l.expiries, clientCA, f.ClientCA, all, now)
+		l.clientCAs = rawOf(all)
+		l.peerCAs = l.clientCAs
 	}
 	if f.CA != "" {
 		var all []*x509.Certificate
@@ -136,6 +146,7 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 			return nil, err
 		}
 		l.expiries = addFirstExpiry(l.expiries, "--tls-ca", f.CA, all, now)
+		l.peerCAs = rawOf(all)
 	}
 	l.expiries = addChainExpiry(l.expiries, f.Cert, cert.Leaf, neededIssuers(&cert, ca, now))
 	if f.Host != "" {
@@ -166,6 +177,13 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil },
 	}
 	return l, nil
+}
+
+func rawOf(all []*x509.Certificate) (raw []string) {
+	for _, cert := range all {
+		raw = append(raw, string(cert.Raw))
+	}
+	return raw
 }
 
 // doubts returns a warning if most clients will refuse the certificate.

@@ -176,6 +176,10 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 	if out {
 		p.incompatible = 0
 	}
+	if out && said.Peers != m.list {
+		m.log(slog.LevelWarn, "lists of peers differ, but are compatible", slog.Int("peer", int(id)),
+			slog.String("ours", m.list), slog.String("theirs", said.Peers))
+	}
 	m.hear(p, said)
 	if p.out.up && p.in.up {
 		m.log(slog.LevelInfo, "peer connected", slog.Int("peer", int(id)))

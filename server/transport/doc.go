@@ -10,6 +10,7 @@
 //   - out.go, in.go: a connection's life, by who dialed it
 //   - hostnames.go: name lookups, and the last addresses of the peers
 //   - handshake.go: the handshake below
+//   - recheck.go: repeating the handshake after secrets or certificates have changed
 //   - tls.go: the certificates of peers
 //   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection
@@ -43,8 +44,8 @@
 //
 // Version 2 adds the introductions. One is text: the highest cluster version that its sender
 // allows, the cluster version as the sender knows it, and the sender's release, with spaces
-// between them. Further fields are ignored. A node that can't speak the other's cluster version
-// is rejected.
+// between them. A fourth field may have "settings=" and [Config.Settings]. Further fields are
+// ignored. A node that can't speak the other's cluster version is rejected.
 //
 // # TLS
 //

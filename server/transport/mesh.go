@@ -85,6 +85,10 @@ type Config struct {
 	MaxVersion int
 	Version    func() int
 
+	// Settings, if not nil, returns a text without spaces that each handshake passes to the peer. It is called by
+	// several goroutines.
+	Settings func() string
+
 	// HandshakeTimeout bounds connecting and handshake, together. The lookup of a name is not a part of it.
 	HandshakeTimeout time.Duration
 
@@ -102,6 +106,7 @@ const (
 	InLost                          // the connection from the peer has ended
 	Message                         // Payload is a message from the peer's Send
 	Data                            // Payload is a frame from the peer's Config.Next
+	Rechecked                       // the peer has answered a handshake after [Mesh.Recheck]; if that has failed, Err says why
 )
 
 func (k EventKind) String() string {
@@ -120,6 +125,8 @@ func (k EventKind) String() string {
 		return "message"
 	case Data:
 		return "data"
+	case Rechecked:
+		return "rechecked"
 	}
 	return "unknown"
 }
@@ -134,6 +141,9 @@ type Event struct {
 	// On OutUp: the peer's Config.Release and Config.MaxVersion.
 	Release    string
 	MaxVersion int
+
+	// Settings, on OutUp and Rechecked, is from the peer's Config.Settings. Older releases send none.
+	Settings string
 
 	Payload []byte // valid until the event function returns
 
@@ -160,6 +170,8 @@ type Mesh struct {
 
 	// Tests replace these.
 	writeTimeout time.Duration
+	recheckAfter time.Duration
+	recheckAgain time.Duration
 	dial         func(ctx context.Context, addr string) (net.Conn, error)
 	lookUp       func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
@@ -202,6 +214,7 @@ var (
 // a connection comes before the first one of its successor.
 func New(cfg Config, event func(Event)) *Mesh {
 	m := &Mesh{cfg: cfg, event: event, writeTimeout: writeTimeout, outs: map[uint8]*out{}, ins: map[uint8]*in{}}
+	m.recheckAfter, m.recheckAgain = recheckAfter, recheckAgain
 	m.names, m.lookUp = map[string]*name{}, net.DefaultResolver.LookupNetIP
 	if m.dial = cfg.Dial; m.dial == nil {
 		m.dial = m.dialTCP

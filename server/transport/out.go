@@ -29,7 +29,8 @@ type out struct {
 	done   chan struct{}   // closed after the last event of this one
 	over   bool            // the next one may be dialed; guarded by Mesh.mu
 
-	wake chan struct{} // the queue may have messages
+	wake    chan struct{} // the queue may have messages
+	recheck chan struct{} // see Mesh.Recheck
 
 	mu    sync.Mutex // guards all below
 	queue []byte     // messages
@@ -46,7 +47,7 @@ func (m *Mesh) Dial(peer uint8, addr string) {
 	if m.closed || last != nil && !last.over {
 		return
 	}
-	o := &out{peer: peer, addr: addr, gen: m.gen.Add(1), done: make(chan struct{}), wake: make(chan struct{}, 1)}
+	o := &out{peer: peer, addr: addr, gen: m.gen.Add(1), done: make(chan struct{}), wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1)}
 	o.life, o.cut = context.WithCancelCause(m.life)
 	if last != nil {
 		o.before = last.done
@@ -146,13 +147,14 @@ func (m *Mesh) runOut(o *out) {
 	}
 	m.mu.Unlock()
 	m.linked[o.peer].Store(true)
-	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: theirs.hello, Release: theirs.release, MaxVersion: theirs.speaks})
+	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: theirs.hello, Release: theirs.release, MaxVersion: theirs.speaks, Settings: theirs.settings})
 
-	var writer sync.WaitGroup
-	writer.Go(func() { m.endOut(o, o.write(nc, m.writeTimeout)) })
+	var others sync.WaitGroup
+	others.Go(func() { m.endOut(o, o.write(nc, m.writeTimeout)) })
+	others.Go(func() { m.runRechecks(o) })
 	err = m.readFrames(o.life, bufio.NewReaderSize(nc, readSize), Event{Kind: Data, Peer: o.peer, Gen: o.gen})
 	m.endOut(o, err)
-	writer.Wait()
+	others.Wait()
 	reset(nc)
 	o.release()
 	m.emit(Event{Kind: OutLost, Peer: o.peer, Gen: o.gen, Ended: processEnded(err), Err: context.Cause(o.life)})

@@ -29,11 +29,15 @@ const (
 // maxRelease is the greatest length of a release's name.
 const maxRelease = 64
 
-// introduction is what a node says of its versions.
+// settingsField begins the field of an introduction that has Config.Settings.
+const settingsField = "settings="
+
+// introduction is what a node says of its versions and its settings.
 type introduction struct {
-	speaks  int // the highest cluster version that it allows
-	needs   int // the cluster version as it knows it
-	release string
+	speaks   int // the highest cluster version that it allows
+	needs    int // the cluster version as it knows it
+	release  string
+	settings string
 }
 
 // unintroduced stands for a node that speaks only the first version of the handshake.
@@ -45,6 +49,9 @@ func (m *Mesh) introduction() introduction {
 	if m.cfg.Version != nil {
 		own.needs = m.cfg.Version()
 	}
+	if m.cfg.Settings != nil {
+		own.settings = m.cfg.Settings()
+	}
 	return own
 }
 
@@ -55,7 +62,11 @@ func (i introduction) encode() []byte {
 		}
 		return r
 	}, i.release)
-	return fmt.Appendf(nil, "%d %d %.*s", i.speaks, i.needs, maxRelease, release)
+	text := fmt.Appendf(nil, "%d %d %.*s", i.speaks, i.needs, maxRelease, release)
+	if i.settings != "" {
+		text = append(text, " "+settingsField+i.settings...)
+	}
+	return text
 }
 
 func notPrintable(r rune) bool { return r <= ' ' || r > '~' }
@@ -64,7 +75,7 @@ var errIntroduction = errors.New("the peer's introduction can't be read")
 
 // parseIntroduction ignores further fields, which a later release may add.
 func parseIntroduction(text []byte) (introduction, error) {
-	f := strings.SplitN(string(text), " ", 4)
+	f := strings.SplitN(string(text), " ", 5)
 	if len(f) < 3 {
 		return introduction{}, errIntroduction
 	}
@@ -75,7 +86,11 @@ func parseIntroduction(text []byte) (introduction, error) {
 		release == "" || len(release) > maxRelease || strings.ContainsFunc(release, notPrintable) {
 		return introduction{}, errIntroduction
 	}
-	return introduction{int(speaks), int(needs), release}, nil
+	i := introduction{speaks: int(speaks), needs: int(needs), release: release}
+	if len(f) > 3 && strings.HasPrefix(f[3], settingsField) {
+		i.settings = f[3][len(settingsField):]
+	}
+	return i, nil
 }
 
 // tooOld returns an error if one of two nodes can't speak the cluster version of the other one.

@@ -95,6 +95,7 @@ func TestFormsOfTheFirstAnswer(t *testing.T) {
 }
 
 func FuzzIntroduction(f *testing.F) {
+	f.Add([]byte("4 4 release settings=200ms,1s"))
 	f.Add([]byte("2 1 v1.0.0"))
 	f.Add([]byte("3 3 v2.0.0 a further field"))
 	f.Fuzz(func(t *testing.T, text []byte) {

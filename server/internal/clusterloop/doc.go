@@ -8,6 +8,7 @@
 //   - standstill.go: whether the loop still runs
 //   - environment.go, quorum.go: what the member does through the loop
 //   - links.go: the events of the links with the peers
+//   - settings.go: the settings that are compared in a handshake, and a handshake that fails after a reload
 //   - peeraddresses.go: the file with the peers' last IP addresses
 //   - epochs.go: storing epochs, and using their tokens
 //   - wallclock.go: the clock that epochs come from

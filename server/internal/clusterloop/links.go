@@ -34,7 +34,10 @@ type link struct {
 	speaks  int
 
 	failure dialFailure // zero while the link is up
-	log     ratelog.Line
+	// cannotReconnect says why the link that is up could not be dialed again. It is empty if nothing is known.
+	cannotReconnect string
+
+	log ratelog.Line
 }
 
 // dialFailure is why the last dial of a peer failed.
@@ -49,6 +52,7 @@ func (l *Loop) newMesh() *transport.Mesh {
 		Secret: l.cfg.ClusterSecret, LocalIP: loopbackOf(l.cfg.Addr), Dial: l.cfg.Dial,
 		Next: l.nextFrame, Hello: l.hello,
 		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.version.get,
+		Settings:         func() string { return encodeSettings(sharedSettings(l.cfg.Config)) },
 		HandshakeTimeout: l.cfg.FailureTimeout, Log: l.cfg.Log,
 	}
 	if l.cfg.TLS != nil {
@@ -140,6 +144,8 @@ func (l *Loop) linkChanged(e transport.Event) {
 	switch e.Kind {
 	case transport.OutUp:
 		l.post(func(now time.Duration) { l.dialSucceeded(now, e) })
+	case transport.Rechecked:
+		l.post(func(time.Duration) { l.rechecked(e) })
 	case transport.InUp:
 		l.links.dialed.Store(true)
 		l.post(func(now time.Duration) {
@@ -171,7 +177,8 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 		l.noteDialFailure(transport.Event{Peer: id, Incompatible: true, Err: &peererr.Error{ID: id, Addr: l.member.Addr(id), Err: err}})
 		return
 	}
-	link.failure = dialFailure{}
+	link.failure, link.cannotReconnect = dialFailure{}, ""
+	l.compareSettings(id, e.Settings)
 }
 
 // dialFailed ends a joining node whose list of peers is wrong. rejected is nil unless the peer has rejected it.

@@ -1,6 +1,10 @@
 package clusterloop
 
-import "github.com/stile-lock/stile/server/cluster"
+import (
+	"slices"
+
+	"github.com/stile-lock/stile/server/cluster"
+)
 
 // Status returns the state of the cluster as this node sees it.
 func (l *Loop) Status() (s cluster.Status) {
@@ -17,6 +21,9 @@ func (l *Loop) status() cluster.Status {
 		p := &s.Peers[i]
 		link := &l.links.byPeer[p.ID]
 		p.Release, p.Speaks = link.release, link.speaks
+		if p.Reachable && link.cannotReconnect != "" {
+			p.Differs = slices.Concat(p.Differs, []string{link.cannotReconnect})
+		}
 		if p.Problem == "" && !p.Reachable {
 			p.Problem, p.Cause = link.failure.why, link.failure.cause
 		}

@@ -86,6 +86,7 @@ func (s *Service) report(all []config.Reloaded, why string) {
 		}
 	}
 	s.failedReloads.Store(&failed)
+	s.runtime.RecheckPeers()
 }
 
 // lastReload returns the settings whose files are invalid now.
