@@ -11,6 +11,7 @@ released_python() {
   # Installed, because pytest finds the fixtures by the package's metadata.
   if [ ! -d "$lib" ]; then
     quiet "$tool/bin/pip" install --no-deps --no-build-isolation --target "$lib" "$root/client/python"
+    cp "$root/.ci/released-tests.d/python_collector.py" "$lib"
   fi
   while read -r commits test _; do
     [[ $commits == all || ,$commits, == *,$release,* ]] || continue
@@ -27,6 +28,6 @@ released_python() {
   (
     cd "$tree/client/python" &&
       PYTHONPATH=$lib STILED=$root/bin/stiled \
-        "$tool/bin/python" -m pytest -p no:cacheprovider --basetemp "$work/python-$release" "${options[@]}"
+        "$tool/bin/python" -m pytest -p no:cacheprovider -p python_collector --basetemp "$work/python-$release" "${options[@]}"
   )
 }

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -46,6 +47,17 @@ def outage() -> Iterator[str]:
         with Client(cluster.addresses, retry_for=2) as locks, pytest.raises(NoActive):
             locks.acquire("door")
         yield cluster.addresses
+
+
+@pytest.fixture
+def no_collector() -> Iterator[None]:
+    """Is for a test that injects an error by tracing.
+
+    The cycle collector can run the finalizers of earlier clients in the traced thread, and Python drops an error there.
+    """
+    gc.disable()
+    yield
+    gc.enable()
 
 
 @pytest.fixture(autouse=True)

@@ -22,6 +22,7 @@ import stile_lock as stile
 from stile_lock.testing import Server
 
 
+@pytest.mark.usefixtures("no_collector")
 def test_a_signal_handler_closes_at_each_point_of_a_block(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     def close_at(limit: Limit, key: str) -> None:
         locks = stile.Client(node.addresses, retry_for=60)

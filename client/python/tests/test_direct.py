@@ -160,6 +160,7 @@ def at_line(number: int, act: Callable[[], None]) -> Iterator[list[str]]:
         sys.settrace(None)
 
 
+@pytest.mark.usefixtures("no_collector")
 @pytest.mark.parametrize("handler", ["raises", "calls the client"])
 @pytest.mark.parametrize("fast", [False, True])
 def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, handler: str, fast: bool) -> None:

@@ -81,6 +81,7 @@ def limits(*functions: str) -> Iterator[Limit]:
     pytest.fail(f"no signal came in {missed}")
 
 
+@pytest.mark.usefixtures("no_collector")
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 @pytest.mark.parametrize("form", ["lock", "acquire", "lock_all", "async lock", "async acquire"])
 def test_a_time_limit_at_the_end_of_a_block(

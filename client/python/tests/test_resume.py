@@ -485,6 +485,7 @@ def test_a_finalizer_in_the_clients_thread_releases_both(node: Server) -> None:
         until(lambda: not (node.is_held("door") or node.is_held(f"door#resumed-{passed.token}")))
 
 
+@pytest.mark.usefixtures("no_collector")
 def test_a_time_limit_at_the_end_of_the_block_releases_both(node: Server) -> None:
     with stile.Client(node.addresses, retry_for=60) as locks, handling(time_limit):
         for number in itertools.count():

@@ -299,7 +299,7 @@ class TimeLimitError(Exception):
     """Asyncio logs it in a callback, and goes on. A KeyboardInterrupt stops the loop, which may be run again."""
 
 
-@pytest.mark.usefixtures("gathering", "short_loans")
+@pytest.mark.usefixtures("gathering", "short_loans", "no_collector")
 @pytest.mark.parametrize(("error", "fast"), [(TimeLimitError, False), (KeyboardInterrupt, True)])
 def test_a_signal_at_any_line_fails_one_task_at_most(
     stile_node: str, monkeypatch: pytest.MonkeyPatch, error: type[BaseException], fast: bool
