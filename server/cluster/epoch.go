@@ -12,6 +12,11 @@ const (
 	retryStore = time.Second
 	// tryStoreEvery is how often the disk is tested.
 	tryStoreEvery = time.Minute
+
+	// Two active nodes that can't merge still hear of each other's epochs through other nodes, and outbid each other. So
+	// after overtakeBurst epochs, a node takes one in each overtakeEvery. The two then go no faster than the clock.
+	overtakeBurst = 8
+	overtakeEvery = 2 * time.Second
 )
 
 // purpose is what an epoch is taken for.
@@ -42,6 +47,8 @@ type epochs struct {
 	taking purpose
 	takeOp uint64
 	takeAt Time // earliest time to take the next one
+
+	overtakenUntil Time // is later by overtakeEvery for each epoch that was taken toOvertake
 
 	tokens tokens
 }
@@ -111,6 +118,9 @@ func (s *epochs) take(now Time, why purpose) bool {
 func (s *epochs) takeEnded(now Time, e replication.Epoch, err error) (why purpose) {
 	why, s.taking = s.taking, noPurpose
 	s.avoid(e.N)
+	if why == toOvertake && err == nil {
+		s.overtakenUntil = max(s.overtakenUntil, now) + overtakeEvery
+	}
 	if err != nil {
 		s.takeAt = now + retryStore
 	} else if s.stored.Less(e) {
@@ -246,7 +256,7 @@ func (m *Member) updateEpoch() {
 	case m.epochs.tokens.overtaken:
 		// Of two active nodes the one of lower priority is about to step down.
 		// Until then they would take ever higher epochs in turn.
-		if !m.split.higher && !m.activeComing() {
+		if !m.split.higher && !m.activeComing() && m.mayOvertake() {
 			m.takeEpoch(toOvertake)
 		}
 	case m.epochs.tokens.wantNext:
@@ -254,6 +264,13 @@ func (m *Member) updateEpoch() {
 	default:
 		m.renew()
 	}
+}
+
+// mayOvertake reports whether this node may take a further epoch because another node knows a higher one. A complete
+// merge never waits, because it ends the contest.
+func (m *Member) mayOvertake() bool {
+	merged := m.split.merging != nil && m.split.merging.done
+	return merged || m.epochs.overtakenUntil-m.now < overtakeBurst*overtakeEvery
 }
 
 // renewAfter lets the second pass in which the peer has started. An epoch that it
