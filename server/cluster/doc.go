@@ -24,6 +24,7 @@
 //     answered (priority-failover.md 9)
 //   - settings.go: lists of peers and settings that differ between nodes
 //     (priority-failover.md 11)
+//   - priority.go: the priority of nodes whose lists differ
 //   - version.go: the cluster version (formats.md)
 //
 // The rest serves them all:

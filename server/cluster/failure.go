@@ -21,6 +21,7 @@ type peer struct {
 	incarnation, before uint64    // of the present process, and of the one before it
 	known               bool      // state is of this incarnation
 	advertise, list     string    // its address and its list of peers, from its latest hello
+	peers               List      // that list, nil if it is unknown
 	differs             []string  // settings that differ, as logged
 	state               Heartbeat // its latest one
 	mismatch            bool      // its list of peers is incompatible
@@ -237,8 +238,7 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 		if id == m.cfg.Self {
 			return
 		}
-		// A node that this one does not list has a lower priority than all others.
-		p = m.addPeer(id, len(m.cfg.Peers)+int(id))
+		p = m.addUnlisted(id)
 	}
 	advertise, list := string(hello.Advertise), string(hello.Peers)
 	if i, ok := m.cfg.Peers.Index(id); ok && Canonical(m.cfg.Peers[i].Addr) != Canonical(advertise) {

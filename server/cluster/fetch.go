@@ -15,6 +15,8 @@ func (m *Member) fetchChanges(g *merging) {
 		g.covers = replication.Position{}
 	}
 	switch via := m.pathToActive(g.with); {
+	case m.mayFetchInCircle(g):
+		m.finishFetch(g) // this node then answers the Fetch of the node that outranks it
 	case via != nil:
 		m.sendFetch(g, via)
 	case !g.done && g.with.reached != live && m.now-g.heard <= m.cfg.FailureTimeout:
@@ -22,6 +24,13 @@ func (m *Member) fetchChanges(g *merging) {
 	default:
 		m.finishFetch(g)
 	}
+}
+
+// mayFetchInCircle reports whether this node may be one of three with different lists, each of which waits for the table
+// of the next.
+func (m *Member) mayFetchInCircle(g *merging) bool {
+	unanswered := g.offer == 0 && m.now-g.heard > m.cfg.FailureTimeout
+	return unanswered && m.split.outranked && g.with.list != m.list
 }
 
 // fetchFromStandby asks for a standby's table until all of it has arrived. The standby grants nothing, so a failure

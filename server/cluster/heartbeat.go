@@ -81,6 +81,7 @@ func (m *Member) witnessFor() time.Duration {
 
 func (m *Member) receiveHello(p *peer, hello *Hello) {
 	p.advertise, p.list = string(hello.Advertise), string(hello.Peers)
+	p.peers, _ = Parse(p.list) // checkList reports an error
 	m.receiveHeartbeat(p, &hello.Heartbeat)
 }
 
@@ -123,6 +124,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		m.checkList(p)
 	}
 	m.checkSettings(p)
+	m.addPeersOf(p)
 	if p.mismatch {
 		// Otherwise two active nodes that can't merge would take ever higher
 		// epochs in turn. The next epoch of this node is higher all the same.

@@ -49,7 +49,7 @@ func (m *Member) hasOtherChanges(p *peer) bool {
 	switch {
 	case !p.usable() || p.state.Role == Active || !p.offersTable():
 		return false
-	case p.rank >= len(m.cfg.Peers): // not in the list, so it may have locks whose release is forgotten
+	case !m.isListed(p): // it may have locks whose release is forgotten
 		return false
 	case p.state.Diverged: // its position says nothing about its table
 		return !p.merged

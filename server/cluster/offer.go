@@ -47,7 +47,7 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 // that no other stream changes its table meanwhile.
 func (m *Member) offersTo(p *peer) bool {
 	if m.role == Active {
-		return p.rank < m.rank && m.pathToActive(p) != nil
+		return m.yieldsTo(p) && m.pathToActive(p) != nil
 	}
 	return m.follow != nil && m.follow.peer == p.id && !m.follow.pull
 }

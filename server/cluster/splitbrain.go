@@ -12,8 +12,9 @@ import (
 
 // split is what an active node knows of other active nodes, and of standbys that have other changes.
 type split struct {
-	higher  bool // one of them is active, and has higher priority
-	merging *merging
+	higher    bool // one of them is active, and this node yields to it
+	outranked bool // such a node also comes before this one in this node's list
+	merging   *merging
 }
 
 // merging is the state of two nodes that merge their tables. Neither serves meanwhile. Of two active nodes, the one of
@@ -74,7 +75,7 @@ func (m *Member) resolveSplitBrain() {
 
 // findOtherTables notes whether there are other tables, and since when.
 func (m *Member) findOtherTables() {
-	m.split.higher = false
+	m.split.higher, m.split.outranked = false, false
 	for _, p := range m.peers {
 		active := m.pathToActive(p) != nil
 		if !active && !m.awaitsMerge(p) {
@@ -83,8 +84,9 @@ func (m *Member) findOtherTables() {
 		}
 		p.apartSince = cmp.Or(p.apartSince, m.now)
 		p.merges.BeginTrial(m.now) // failures are not forgotten while the other table is there
-		if active && p.rank < m.rank {
+		if active && m.yieldsTo(p) {
 			m.split.higher = true
+			m.split.outranked = m.split.outranked || p.rank < m.rank
 		}
 	}
 }
@@ -97,11 +99,13 @@ func (m *Member) awaitsMerge(p *peer) bool {
 // beginMerge begins the merge that is due, if any. Active nodes come first, because they go on granting, and because
 // their tables include those of their standbys.
 func (m *Member) beginMerge() {
-	if m.split.higher {
+	// With different lists, three nodes may yield to each other in a circle. The order of the lists has no circle, so
+	// one of the three is not outranked, and begins.
+	if m.split.outranked {
 		return
 	}
 	for _, p := range m.peers {
-		if m.pathToActive(p) == nil || !m.mergeDue(p) {
+		if m.pathToActive(p) == nil || m.yieldsTo(p) || !m.mergeDue(p) {
 			continue
 		}
 		m.log(slog.LevelWarn, "another node is active too: merging its lock table", slog.Int("peer", int(p.id)))
@@ -110,6 +114,9 @@ func (m *Member) beginMerge() {
 			m.split.merging.covers = replication.Position{Term: p.state.Position.Term, Pos: 1<<64 - 1}
 		}
 		m.noteReplaced(p)
+		return
+	}
+	if m.split.higher {
 		return
 	}
 	for _, p := range m.peers {
@@ -167,7 +174,7 @@ func (m *Member) pathToActive(p *peer) *peer {
 func (m *Member) activeComing() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
 		return p.reached != live && (p.in.up || p.out.up) && m.now-p.upAt <= m.cfg.FailureTimeout &&
-			p.known && p.state.Role == Active && !p.mismatch && p.rank < m.rank
+			p.known && p.state.Role == Active && !p.mismatch && m.yieldsTo(p)
 	})
 }
 

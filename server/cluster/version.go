@@ -39,7 +39,7 @@ func (m *Member) commonVersion() int {
 	for _, p := range m.peers {
 		if p.usable() && !p.state.Stopping {
 			common, reached = min(common, p.speaks), reached|bit(p.id)
-		} else if p.rank < len(m.cfg.Peers) || p.reached != gone {
+		} else if m.isListed(p) || p.reached != gone {
 			return 0
 		}
 	}

@@ -1,0 +1,51 @@
+package cluster
+
+import "slices"
+
+// Nodes with different lists must still agree on their priority (priority-failover.md 11). Compatible lists order the
+// nodes that they share alike. The rules here are for the other nodes: one that was removed and runs again, or one that
+// is new to a node with an old list. No node can tell which of two lists is the newer one.
+
+// lists reports whether the peer has the node in its list. A peer whose list is unknown may have any node there.
+func (p *peer) lists(id uint8) bool {
+	_, found := p.peers.Index(id)
+	return found || p.peers == nil
+}
+
+// isListed reports whether the peer is in this node's list.
+func (m *Member) isListed(p *peer) bool { return p.rank < len(m.cfg.Peers) }
+
+// yieldsTo reports whether the peer stays active if both nodes are. The peer comes to the opposite result.
+func (m *Member) yieldsTo(p *peer) bool {
+	switch {
+	case p.lists(m.cfg.Self):
+		return p.rank < m.rank
+	case m.isListed(p):
+		return true // it gives this node the lowest priority
+	}
+	return p.id > m.cfg.Self // a new node usually has a higher id than the node that it replaces
+}
+
+// electionRank is the rank of a node in an election; listRank is the one in this node's list. All nodes that reach each
+// other come to the same order, which yieldsTo doesn't give for more than two nodes.
+func (m *Member) electionRank(id uint8, listRank int) int {
+	lacksIt := func(p *peer) bool { return p.usable() && !p.lists(id) }
+	if listRank < len(m.cfg.Peers) && !slices.ContainsFunc(m.peers, lacksIt) {
+		return listRank
+	}
+	return MaxPeers + MaxID - int(id)
+}
+
+// addPeersOf adds the nodes of the peer's list that the peer reaches and this node doesn't know. A removed node and its
+// replacement would never connect otherwise, and both could stay active.
+func (m *Member) addPeersOf(p *peer) {
+	for _, other := range p.peers {
+		unknown := other.ID != m.cfg.Self && m.byID[other.ID] == nil
+		if unknown && !p.mismatch && p.state.Reach&bit(other.ID) != 0 {
+			m.addUnlisted(other.ID).advertise = other.Addr
+		}
+	}
+}
+
+// addUnlisted adds a node that is not in this node's list. It has a lower priority than all that are.
+func (m *Member) addUnlisted(id uint8) *peer { return m.addPeer(id, len(m.cfg.Peers)+int(id)) }
