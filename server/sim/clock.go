@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -39,6 +40,22 @@ func (d *disk) save(e replication.Epoch) epochclock.Saved {
 	}
 	d.time.Learn(e.N, d.reading())
 	return d.time.Save(e.N, d.reading())
+}
+
+// A process may take mostOvertakes epochs within overtakePeriod because another node knows a higher one. Two active
+// nodes that outbid each other freely would take one in each round trip, and their epochs would run ahead of the clock.
+const (
+	mostOvertakes  = 20
+	overtakePeriod = 10 * time.Second
+)
+
+// checkOvertake is called with each such epoch.
+func (s *Sim) checkOvertake(p *process) {
+	p.overtakes = append(p.overtakes, s.now)
+	p.overtakes = slices.DeleteFunc(p.overtakes, func(at Time) bool { return at < s.now-overtakePeriod })
+	if len(p.overtakes) > mostOvertakes {
+		s.fail("n%d outbids another node: it has taken %d epochs since %v", p.n.id, len(p.overtakes), p.overtakes[0])
+	}
 }
 
 // faultSlowClock boots a machine with a clock that is far behind. The clock is corrected later, whether

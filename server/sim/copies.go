@@ -23,6 +23,7 @@ type fate struct {
 	expired  bool // at some node
 	rivalled bool // a node that did not have it, or did not know of another holder, has granted the key with a greater token
 	crowded  bool // the key was granted in the place of another holder, whose lease had ended only on one side
+	unmerged bool // a standby has lost it to a node that doesn't list that standby
 
 	promised  map[*process]Time // the end of the lease, as each active node has last set it
 	lateness  lateness
@@ -51,6 +52,8 @@ type copies struct {
 	held  map[uint64]copyOf
 	freed map[uint64]bool // a client has ended these at this process
 	delay Time            // of the slowest data that has arrived since
+
+	unlisted bool // data has arrived since from a node that doesn't list this one, and so has not merged its table
 }
 
 type copyOf struct {
@@ -184,13 +187,17 @@ func (s *Sim) checkCopies(p *process) {
 	}
 	c.at, c.held = p.position(), held
 	if !p.member.Status().Syncing {
-		c.delay = 0
+		c.delay, c.unlisted = 0, false
 	}
 }
 
 // checkDrop fails unless a living process had a reason to drop its copy of a grant.
 func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 	cause := s.causeOfEnd(f, dropped)
+	if cause == "" && p.copies.unlisted {
+		f.unmerged = true
+		cause = s.causeOfEnd(f, dropped)
+	}
 	if cause == "" {
 		s.fail("n%d drops %s as %d, whose lease lasts until %v. No client has ended it, and no other node has granted the key",
 			p.n.id, f.key, f.token, dropped.until)
@@ -207,6 +214,8 @@ func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 		return "its lease ended"
 	case f.rivalled || (f.crowded && f.expired):
 		return "the other side granted the key"
+	case f.unmerged:
+		return "a standby had it that the active node does not list"
 	}
 	return ""
 }

@@ -15,6 +15,7 @@
 //   - admission.go, accounts.go: limits, the cluster version, handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, quorumfaults.go: what goes wrong
+//   - lists.go: an operator who changes the list of peers, and slips
 //   - sickness.go: faults that last, such as repeated stalls and lost packets
 //   - start.go, clock.go: a network that comes up late, and a clock that is slow at the start
 //   - check.go, order.go, ages.go: what must hold all the time

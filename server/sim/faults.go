@@ -53,6 +53,7 @@ func init() {
 		{"short-stalls", (*Sim).faultShortStalls},
 		{"long-stalls", (*Sim).faultLongStalls},
 		{"packet-loss", (*Sim).faultPacketLoss},
+		{"list", (*Sim).faultList},
 	}
 	faults = append(faults, quorumFaults...)
 }
@@ -178,7 +179,7 @@ func (n *node) kill() { n.proc.end("killed", func() bool { return false }) }
 
 // restart starts a node's next process after a time.
 func (s *Sim) restart(n *node, d Time) {
-	if n.restarting || n.proc != nil {
+	if n.restarting || n.proc != nil || n.removed {
 		return
 	}
 	n.restarting = true
@@ -499,9 +500,12 @@ func (s *Sim) faultClock() {
 }
 
 // losesDisks reports whether disks are lost in this run.
-func (s *Sim) losesDisks() bool {
+func (s *Sim) losesDisks() bool { return s.hasFault("disk-loss") || s.hasFault("all-down") }
+
+// hasFault reports whether the run has a kind of fault.
+func (s *Sim) hasFault(name string) bool {
 	for i, w := range s.plan.weights {
-		if w > 0 && (faults[i].name == "disk-loss" || faults[i].name == "all-down") {
+		if w > 0 && faults[i].name == name {
 			return true
 		}
 	}

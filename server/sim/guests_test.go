@@ -9,13 +9,6 @@ import (
 	"github.com/stile-lock/stile/server/internal/contract"
 )
 
-func listOf(ids ...int) (list contract.List) {
-	for _, id := range ids {
-		list = append(list, contract.Peer{ID: uint8(id), Addr: address(id)})
-	}
-	return list
-}
-
 // change is a cluster whose lists change while a lock is held.
 type change struct{ *world }
 

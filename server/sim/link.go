@@ -36,6 +36,7 @@ func (p *process) dial(peer int) {
 	if old := p.outs[peer]; old != nil {
 		old.closeA(false, false)
 	}
+	p.dialed |= 1 << peer
 	p.gens++
 	p.dialAs(peer, p.gens, false)
 }
@@ -245,7 +246,7 @@ func (l *link) send(payload []byte) {
 			if buffered {
 				payload = s.twistBuffered(l.b, payload)
 			}
-			l.b.receive(l.from, payload)
+			l.b.receive(l.a, payload)
 		})
 	})
 }
@@ -323,7 +324,7 @@ func (l *link) sendData(frame []byte) {
 		l.a.copies.delay = max(l.a.copies.delay, s.now-due)
 		full := l.inFlight >= s.plan.window
 		l.inFlight -= size
-		l.a.receive(l.to, frame)
+		l.a.receive(l.b, frame)
 		if full {
 			s.after(s.latency(l.from.id, l.to.id), func() { l.b.deliver(l.pump) })
 		}
@@ -331,15 +332,16 @@ func (l *link) sendData(frame []byte) {
 }
 
 // receive passes a payload to the member, which must not keep it.
-func (p *process) receive(from *node, payload []byte) {
+func (p *process) receive(sender *process, payload []byte) {
 	s := p.s
 	var before replication.Position
 	frame, fork := replication.IsFrame(payload), p.diverged
 	if frame {
 		before = p.position()
+		p.copies.unlisted = p.copies.unlisted || !p.n.isIn(sender.peers)
 	}
 	s.payload = append(s.payload[:0], payload...)
-	p.member.Receive(p.clock(), uint8(from.id), s.payload)
+	p.member.Receive(p.clock(), uint8(sender.n.id), s.payload)
 	clear(s.payload)
 	if frame {
 		s.checkCopy(p, before, fork)

@@ -128,6 +128,9 @@ func (s *Sim) drawFaults() {
 		if len(s.opt.Faults) > 0 {
 			on = slices.Contains(s.opt.Faults, faults[i].name)
 		}
+		if p.quorum && faults[i].name == "list" {
+			continue // a majority must agree to a change, which guests_test.go shows
+		}
 		if on && (p.quorum || i < len(faults)-len(quorumFaults)) {
 			p.weights[i] = w
 		}

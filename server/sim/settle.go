@@ -44,10 +44,12 @@ func (s *Sim) settle() {
 		}
 		if n.proc != nil {
 			n.proc.wake()
+		}
+		if n.proc != nil && !n.removed {
 			alive++
 		}
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.inService() {
 		if n.proc == nil && alive > 0 && s.chance(s.plan.stayDown) {
 			n.wantUp, n.restarting = false, false
 			s.logf("n%d stays down", n.id)
@@ -119,7 +121,7 @@ func (s *Sim) restTook(d Time) {
 func (s *Sim) unrest() (problem string, late bool) {
 	var active *process
 	var first *node
-	for _, n := range s.nodes {
+	for _, n := range s.inService() {
 		if n.proc == nil {
 			if n.wantUp {
 				return address(n.id) + " is down", false
@@ -158,7 +160,7 @@ func (s *Sim) unrest() (problem string, late bool) {
 			return address(n.id) + " does not redirect to " + address(active.n.id), n == first && p.mode == contract.Hold // a failback may come late
 		}
 	}
-	if active.n != first && s.plan.failback >= 0 && !active.n.chosen {
+	if active.n != first && s.plan.failback >= 0 && !active.n.chosen && !s.listsDiffer() {
 		return address(first.id) + " is not active", true
 	}
 	return "", false

@@ -105,6 +105,8 @@ type Sim struct {
 	refused  []Time // until when a firewall refuses connections
 	lossy    []Time // until when large frames are lost
 
+	lists lists
+
 	noFaultsUntil Time // a lasting fault has the cluster to itself
 
 	quiet    bool // the faults are over, or rest
@@ -182,6 +184,7 @@ func (s *Sim) begin() {
 	if s.plan.accounts {
 		s.accounts = s.drawAccounts()
 	}
+	s.drawFirstList()
 	if s.plan.lateStart > 0 {
 		s.restart(s.nodes[s.rng.IntN(len(s.nodes))], s.plan.lateStart)
 	}

@@ -55,6 +55,7 @@ func TestSimulation(t *testing.T) {
 		"stale writes refused", "tables compared", "locks broken",
 		"ages checked", "ages checked that are from an earlier term",
 		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain", "peers overdue",
+		"lists changed", "kept nodes forgotten", "removed nodes back",
 	)
 }
 

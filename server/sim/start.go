@@ -10,7 +10,7 @@ import (
 // that starts late. Sometimes only the node's own dials are refused.
 func (s *Sim) faultLateNetwork() {
 	n := s.victim()
-	if !s.crash(n) {
+	if !s.crash(n) || n.removed {
 		return
 	}
 	d := pick(s, s.between(0, s.plan.startupTimeout), s.between(0, 4*time.Second))
