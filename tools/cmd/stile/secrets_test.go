@@ -58,7 +58,7 @@ func TestQuotasAndOldSecrets(t *testing.T) {
 	within(t, 30*time.Second, "billing sees its own quotas", func() bool { return own.MatchString(run(t, as(billing), "accounts").stdout) })
 	run(t, as(billing), "accounts", "search").want(t, 125, "shows no other account")
 	run(t, as(admin), "accounts", "--json").want(t, 0, `"max_held": 5`, `"name": "search"`)
-	run(t, as(admin), "old-secrets").want(t, 0, "No connection")
+	run(t, as(admin), "old-secrets").want(t, 0, "No connection uses an old secret of an account.", "client secret are not checked")
 
 	change("billing-two\nbilling-one\n", "second line")
 	current := connect(c.nodes[0], "current", "billing-two")

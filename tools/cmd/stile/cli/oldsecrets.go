@@ -21,6 +21,8 @@ type oldSecretsCommand struct {
 func (*oldSecretsCommand) Help() string {
 	return `Lists the connections that use an old secret of their account. The first line of an account's secret file is the current secret. SECRET is "second line" for the other secret in the file, which is still accepted, and "removed" for a secret that the file no longer has. No secret is ever shown.
 
+It knows only accounts. A connection that uses the client secret of --secret-file is never listed, even if that secret was removed.
+
 A connection stays open when its secret is removed. --close ends the connection: its waiting requests leave their queues, and its locks last until their leases end. A client connects again by itself, which succeeds only with a secret that the file has.
 
 Each node has its own connections, so give all nodes in --admin. Requests over HTTP appear with the address of the node that passes them on, and only for a few seconds after the last request.
@@ -103,7 +105,7 @@ func (a *app) showOldSecrets(nodes []*adminapi.OldSecrets, closed bool) {
 		}
 	}
 	if total == 0 {
-		a.println(normal, "No connection uses an old secret.")
+		a.println(normal, "No connection uses an old secret of an account. Connections with the client secret are not checked.")
 		return
 	}
 	t.Draw(widthOf(a.Out), a.println)
