@@ -12,14 +12,21 @@ import (
 
 // Check returns an error if the state belongs to another node, or to a cluster with another list.
 func (s *State) Check(peers contract.List, self int) error {
-	if id := peers[self].ID; nodeOf(s.ID) != id {
-		return fmt.Errorf("this log is that of node %d, and this is node %d of --peers: give each node its own --state-dir, and keep its id, as in --peers HOST:PORT#%[1]d", nodeOf(s.ID), id)
-	}
 	conf, err := s.conf()
 	if err != nil {
 		return err
 	}
-	return checkList(peers, conf)
+	ofLog, listed := nodeOf(s.ID), peers[self].ID
+	switch {
+	case ofLog == listed:
+		return checkList(peers, conf)
+	case s.last() == 0:
+		return fmt.Errorf("this log is that of node %d, and this is node %d of --peers; the log has no locks: check --state-dir and --peers, and if both are right, run stiled --discard-log", ofLog, listed)
+	case len(nodesOf(conf)) == 1 && len(peers) > 1:
+		return fmt.Errorf("this is node %d of --peers, but its log is that of a single node with the id %d: run stiled --discard-log to join without its locks. "+
+			"To found the cluster with these locks instead, run stiled --force-new-cluster, write this node as HOST:PORT#%[2]d in the --peers of all nodes, and give each other node another id", listed, ofLog)
+	}
+	return fmt.Errorf("this log is that of node %d, and this is node %d of --peers: give each node its own --state-dir, and keep its id, as in --peers HOST:PORT#%[1]d", ofLog, listed)
 }
 
 // conf returns the last configuration in the log.
