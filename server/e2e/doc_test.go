@@ -16,6 +16,7 @@
 //   - limits_test.go: floods, strangers, and those who do not read
 //   - room_test.go: limits on locks, waiters and memory
 //   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data
+//   - repair_test.go: the advice for a log that does not fit, and a repair that is repeated
 //   - volume_linux_test.go: a log on a volume of its own
 //   - owner_linux_test.go: who owns the files of a node that runs as root
 //   - statedir_test.go: the list of a node's files in docs/configuration.md

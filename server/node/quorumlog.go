@@ -49,5 +49,5 @@ func DiscardQuorumLog(stateDir string) (kept string, err error) { return raftlog
 // ForceNewCluster makes a stopped node found a new cluster with its locks when it starts again. It
 // returns the position at which the log ends.
 func ForceNewCluster(stateDir string) (position string, err error) {
-	return raftlog.ForceNewCluster(stateDir)
+	return raftlog.ForceNewCluster(stateDir, nil)
 }

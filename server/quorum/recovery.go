@@ -72,6 +72,12 @@ func (s *State) ForceNewCluster(random uint64) ([]byte, error) {
 	return AppendID([]byte{itemDetached}, NewID(nodeOf(s.ID), random)), nil
 }
 
+// Detached reports whether the log is from ForceNewCluster, and has founded no cluster yet.
+func (s *State) Detached() bool {
+	conf, err := s.conf()
+	return err == nil && len(conf.GetVoters()) == 0 && s.last() > 0
+}
+
 // detach removes all members from the log. Its entries count as uncommitted until the new cluster
 // commits them, except those before the tail.
 func (s *State) detach() {

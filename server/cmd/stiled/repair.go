@@ -12,6 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/access"
 	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/internal/raftlog"
 	"github.com/stile-lock/stile/server/node"
 )
 
@@ -59,13 +60,25 @@ func repair(cfg *config.Config) (string, error) {
 		}
 		return fmt.Sprintf(discarded, "Moved the log to "+kept+". Keep that directory until the node is ready again."), err
 	}
-	position, err := node.ForceNewCluster(cfg.StateDir)
+	position, err := raftlog.ForceNewCluster(cfg.StateDir, func(repeated bool) error { return skipEpochs(store, repeated) })
 	if err != nil {
 		return "", access.InStateDir(err, cfg.StateDir)
 	}
-	epoch := store.Known()
-	epoch.N = max(epoch.N, store.Second(time.Now())) + skippedEpochs
-	return fmt.Sprintf(forced, position), store.Remember(context.Background(), epoch)
+	return fmt.Sprintf(forced, position), nil
+}
+
+// skipEpochs stores an epoch above those of the lost nodes. A repeated command skips no further epochs, or the
+// node would report a problem with its clock.
+func skipEpochs(store *fencing.Store, repeated bool) error {
+	epoch, now := store.Known(), time.Now()
+	if repeated {
+		// Older releases change the log first, so an interrupted command may have skipped nothing.
+		byClock := uint32(max(now.Sub(fencing.Origin), 0) / time.Second)
+		epoch.N = max(epoch.N, byClock+skippedEpochs)
+	} else {
+		epoch.N = max(epoch.N, store.Second(now)) + skippedEpochs
+	}
+	return store.Remember(context.Background(), epoch)
 }
 
 // becomeUserOfNode makes a process of root go on as the user whose node has the state directory.

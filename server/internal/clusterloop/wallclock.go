@@ -54,6 +54,7 @@ func (l *Loop) clockProblems(known uint32) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("clock and epochs disagree: the epochs are %v ahead of this node's clock, which shows %s; "+
-		"set the clocks of all nodes (NTP), and keep the state directories while this lasts, or tokens will fall",
+		"set the clocks of all nodes (NTP), and keep the state directories while this lasts, or tokens will fall; "+
+		"if the clocks are right, a clock was ahead in the past, or the cluster was founded with --force-new-cluster more than once",
 		lead.Round(time.Minute), now.UTC().Format(time.RFC3339))}
 }

@@ -141,7 +141,7 @@ func TestALogOfALaterReleaseIsRefused(t *testing.T) {
 	const unknownItem = 200
 	s.must(errors.Join(l.wal.Append(0, []byte{unknownItem}), l.wal.Close()))
 	_, atStart := s.start()
-	_, atRepair := ForceNewCluster(s.cfg.StateDir)
+	_, atRepair := ForceNewCluster(s.cfg.StateDir, nil)
 	for _, err := range []error{RefuseLater(s.cfg.StateDir), atStart, atRepair} {
 		if !errors.As(err, new(*versions.LaterError)) {
 			t.Errorf("the error is %v", err)
@@ -151,7 +151,7 @@ func TestALogOfALaterReleaseIsRefused(t *testing.T) {
 
 func TestAnEmptyLogFoundsNoCluster(t *testing.T) {
 	s, _ := withTwoWrites(t, alone(t))
-	if _, err := ForceNewCluster(s.cfg.StateDir); err == nil || !strings.Contains(err.Error(), "no complete lock table") {
+	if _, err := ForceNewCluster(s.cfg.StateDir, nil); err == nil || !strings.Contains(err.Error(), "no complete lock table") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -119,7 +119,7 @@ func TestAVolumeThatCannotBeUsedIsRefused(t *testing.T) {
 		s.must(os.Symlink(target, s.path(newDir)))
 		_, atStart := s.start()
 		_, atDiscard := Discard(s.cfg.StateDir)
-		_, atForce := ForceNewCluster(s.cfg.StateDir)
+		_, atForce := ForceNewCluster(s.cfg.StateDir, nil)
 		for _, err := range []error{atStart, atDiscard, atForce} {
 			if err == nil || !strings.Contains(err.Error(), want) || !exists(s.path(firstSegment)) {
 				t.Errorf("with a link to %s, the error is %v, want %q", target, err, want)
