@@ -18,9 +18,9 @@ done
 # packages are those that depend least on time.
 together=(
   ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/mutants/cluster
-  ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual ./tools/bench/cmd/...
-  ./tools/bench/workload ./tools/bench/internal/relay ./tools/bench/internal/speed ./tools/cmd/stile/shelldoc
-  ./conformance/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
+  ./conformance/cluster/procedures ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual
+  ./tools/bench/cmd/... ./tools/bench/workload ./tools/bench/internal/relay ./tools/bench/internal/speed
+  ./tools/cmd/stile/shelldoc ./conformance/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
 # It also has the rest of these folders, which test our own tools and not the product.
 tooling=(./conformance/... ./tools/bench/... ./protocol/internal/gencodes ./protocol/internal/genvectors)

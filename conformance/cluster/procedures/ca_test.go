@@ -1,0 +1,67 @@
+package procedures
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/protocol/testca"
+)
+
+// The names of the TLS files. Each machine has its own certificate under the name of the manual's first node.
+const (
+	caFile     = "ca.pem"
+	nodeCert   = "n1.pem"
+	nodeKey    = "n1.key"
+	clientCert = "backup.pem"
+	clientKey  = "backup.key"
+)
+
+// A caChange replaces the CA.
+type caChange struct {
+	mutual bool // the clients have certificates too
+}
+
+func (change caChange) follow(t *testing.T, mode string) *cluster {
+	settings := documentedFile(t, "production.md", "A complete configuration file")
+	if change.mutual {
+		settings += "tls-client-ca: " + secretsDir + "/" + caFile
+	}
+	c := newCluster(t, mode, settings)
+	issueToNodes := func(ca *testca.CA) {
+		for _, n := range c.list {
+			host, _, _ := strings.Cut(n.Advertise, ":")
+			ca.IssueTo(c.nodeFile(n, nodeCert), c.nodeFile(n, nodeKey), "node", []string{host}, nil)
+		}
+	}
+	issueToClients := func(ca *testca.CA) {
+		if change.mutual {
+			ca.IssueTo(c.clientsFile(clientCert), c.clientsFile(clientKey), "backup", nil, nil)
+		}
+	}
+	trustOnly := func(ca *testca.CA) {
+		c.giveNodes(caFile, c.read(ca.File))
+		c.giveClients(caFile, c.read(ca.File))
+	}
+	oldCA, newCA := testca.New(t, "old"), testca.New(t, "new")
+	both := c.read(oldCA.File) + c.read(newCA.File)
+	trustOnly(oldCA)
+	issueToNodes(oldCA)
+	issueToClients(oldCA)
+	c.setUp()
+
+	c.follow("security.md", "Replace the CA", []step{
+		{"Give every node a CA file that contains both the old CA and the new CA. Wait until each node logs `changed file reloaded`.", func() {
+			c.awaitReload("", func() { c.giveNodes(caFile, both) })
+		}},
+		{"Give every client that CA file too, and with mTLS a certificate from the new CA.", func() {
+			c.giveClients(caFile, both)
+			issueToClients(newCA)
+		}},
+		{"Restart each client that doesn't get these files from environment variables.", func() { c.restartClients(readsFilesOnce) }},
+		{"Give every node a certificate from the new CA. Wait until each node logs `changed file reloaded`.", func() {
+			c.awaitReload("", func() { issueToNodes(newCA) })
+		}},
+		{"Remove the old CA from the CA files.", func() { trustOnly(newCA) }},
+	})
+	return c
+}

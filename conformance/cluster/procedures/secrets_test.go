@@ -1,0 +1,93 @@
+package procedures
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A rotation changes the client, admin or read secret.
+type rotation struct{ file string }
+
+func (r rotation) follow(t *testing.T, mode string) *cluster {
+	settings := documentedFile(t, "cluster.md", "Set it up")
+	c := newCluster(t, mode, settings+"read-secret-file: "+secretsDir+"/"+readSecret)
+	if r.file == readSecret {
+		c.operatorFile = readSecret
+	}
+	c.setUp()
+	oldSecret, newSecret := c.read(c.clientsFile(r.file)), rand.Text()
+
+	c.follow("security.md", "Rotate the client, admin or read secret", []step{
+		{"On every node, put the new secret on the first line of the file, and the old secret on the second line. " +
+			"Wait until each node logs `changed file reloaded` with `accepted=2`.", func() {
+			c.awaitReload("accepted=2", func() { c.giveNodes(r.file, newSecret+"\n"+oldSecret) })
+			until(t, c.checkStatus)
+		}},
+		{"Give the clients the new secret. A client that is configured with a secret file rereads the file for each new connection.", func() {
+			c.giveClients(r.file, newSecret)
+			until(t, c.checkStatus)
+		}},
+		{"Restart all other clients. Without `admin-secret-file`, Prometheus may be using the client secret too.", func() {
+			if r.file == c.clientFile {
+				c.restartClients(readsFilesOnce)
+			}
+		}},
+		{"On every node, remove the old secret from the file.", func() {
+			c.awaitReload("accepted=1", func() { c.giveNodes(r.file, newSecret) })
+		}},
+	})
+	return c
+}
+
+func rotateClusterSecret(t *testing.T, mode string) *cluster {
+	c := newCluster(t, mode, documentedFile(t, "cluster.md", "Set it up"))
+	c.setUp()
+
+	c.follow("security.md", "Rotate the cluster secret", []step{
+		{"Replace the file on all nodes within a minute. Wait until each node logs `changed file reloaded`. " +
+			"After about a minute, `stile status` names a node that you missed.", func() {
+			c.awaitReload("cluster-secret-file", func() { c.giveNodes(clusterSecret, rand.Text()) })
+		}},
+	})
+	return c
+}
+
+func rotateAccountSecret(t *testing.T, mode string) *cluster {
+	const account = "billing"
+	settings := documentedFile(t, "cluster.md", "Set it up")
+	c := newCluster(t, mode, settings+"accounts-file: "+secretsDir+"/accounts.yaml")
+	accounts := documentedFile(t, "accounts.md", "Create an account")
+	c.giveNodes("accounts.yaml", strings.ReplaceAll(accounts, "secrets/", ""))
+	c.clientFile = accountSecret
+	c.setUp()
+	oldSecret, newSecret := c.read(c.clientsFile(accountSecret)), rand.Text()
+	awaitOldSecrets := func(want string, flags ...string) {
+		until(t, func() error {
+			output, err := c.command(c.list, append([]string{"old-secrets", account}, flags...)...)
+			if err == nil && !strings.Contains(output, want) {
+				return fmt.Errorf("stile old-secrets does not print %q:\n%s", want, output)
+			}
+			return err
+		})
+	}
+
+	c.follow("accounts.md", "Change an account's secret", []step{
+		{"On every node, put the new secret on the first line of the account's secret file, and the old secret on the second line. " +
+			"Wait until each node logs `changed file reloaded` with the account's name in `two_secrets`.", func() {
+			c.awaitReload("two_secrets="+account, func() { c.giveNodes(accountSecret, newSecret+"\n"+oldSecret) })
+		}},
+		{"Give the clients the new secret.", func() { c.giveClients(accountSecret, newSecret) }},
+		{"Restart each client that is not configured with a secret file.", func() { c.restartClients(readsFilesOnce) }},
+		{"`stile old-secrets` lists the connections that still use the old secret.", func() { awaitOldSecrets(string(rereadsFiles)) }},
+		{"Remove the second line, and wait for the reload. New connections now need the new secret, but existing connections stay open.", func() {
+			c.awaitReload("", func() { c.giveNodes(accountSecret, newSecret) })
+		}},
+		{"Close the connections that still use the old secret. This step needs the admin secret.", func() {
+			awaitOldSecrets("", "--close")
+			awaitOldSecrets("No connection")
+		}},
+	})
+	return c
+}
