@@ -44,6 +44,9 @@ func (s *Sim) checkConfirmed(p *process) {
 	ours := p.grants()
 	for _, n := range s.alive() {
 		q := n.proc
+		if !n.isIn(p.peers) {
+			continue // its table is never merged (priority-failover.md 7)
+		}
 		if q == p || q.active() || s.followsAnother(q, p) || !s.reaches(p, q) {
 			continue
 		}
