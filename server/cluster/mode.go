@@ -52,10 +52,15 @@ func (m *Member) knownActive() int {
 		}
 		return int(p.id)
 	}
-	return m.witnessed()
+	id := m.witnessed()
+	if id >= 0 && m.byID[id] == nil {
+		return -1 // its address is unknown
+	}
+	return id
 }
 
-// witnessed is the active node that a live peer has a link to, -1 if there is none.
+// witnessed is the active node that a live peer has a link to, -1 if there is none. It may be a node that this one
+// doesn't know.
 func (m *Member) witnessed() int {
 	for _, p := range m.peers {
 		if !p.usable() {
@@ -65,7 +70,7 @@ func (m *Member) witnessed() int {
 			if p.state.Sees&bit(uint8(id)) == 0 || id == int(m.cfg.Self) {
 				continue // this node is not active
 			}
-			if q := m.byID[id]; q != nil && !(q.reached == live && q.state.Role != Active) {
+			if q := m.byID[id]; q == nil || q.reached != live || q.state.Role == Active {
 				return id
 			}
 		}

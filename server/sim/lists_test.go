@@ -144,6 +144,24 @@ func TestNodesWithDifferentListsElectOne(t *testing.T) {
 	}
 }
 
+// Node 1 restarts, and the removed node 0 can't dial it. So node 1 only hears from node 2 that some other node is active.
+func TestNodeWaitsForAnActiveNodeThatItDoesNotKnow(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	w.split(0, 1)
+	for _, n := range []*node{w.nodes[2], w.nodes[1]} {
+		n.kill()
+		n.peers = listOf(1, 2)
+		n.start()
+		w.run(8 * failureTimeout)
+	}
+	if p := w.nodes[1].proc; p.mode != contract.Hold || len(w.terms) != 1 {
+		t.Errorf("node 1 is in mode %v, and %d nodes have become active", p.mode, len(w.terms))
+	}
+	w.nodes[0].kill()
+	w.run(2 * failureTimeout)
+	w.roles(2)
+}
+
 // The ends of a chain of four nodes are both active. They can't merge, but each hears of the other's epochs.
 func TestEpochsKeepToTheClockInAChain(t *testing.T) {
 	w := startCluster(t, 1, 4)
