@@ -39,7 +39,6 @@ func sharedSettings(c *config.Config) []setting {
 	return []setting{
 		{"--heartbeat", c.Heartbeat},
 		{"--failback-delay", failback},
-		{"--max-cluster-version", c.MaxClusterVersion},
 		{"--default-lease", c.DefaultLease},
 		{"--max-lease", c.MaxLease},
 		{"--reattach-grace", c.ReattachGrace},

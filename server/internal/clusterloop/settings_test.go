@@ -14,7 +14,7 @@ func TestEachSettingIsComparedOrMayDiffer(t *testing.T) {
 	notInHandshake := slices.Concat(
 		// These belong to one node.
 		[]string{"File", "Listen", "Advertise", "Admin", "StateDir", "TLSKey", "Insecure", "LogLevel", "LogFormat"},
-		[]string{"StartupTimeout", "StopTimeout", "HelloTimeout", "HandshakeTimeout"},
+		[]string{"StartupTimeout", "StopTimeout", "HelloTimeout", "HandshakeTimeout", "MaxClusterVersion"},
 		// These are commands.
 		[]string{"DiscardLog", "ForceNewCluster", "Check", "Version"},
 		// The members compare these, or no link comes up.
@@ -64,7 +64,7 @@ func TestSettingsOfOtherReleases(t *testing.T) {
 
 // Nodes of different releases compare the values by their places.
 func TestSettingsKeepTheirPlaces(t *testing.T) {
-	const released = "--heartbeat --failback-delay --max-cluster-version --default-lease --max-lease --reattach-grace --idle-timeout " +
+	const released = "--heartbeat --failback-delay --default-lease --max-lease --reattach-grace --idle-timeout " +
 		"--max-connections --max-connections-per-address --max-held --max-waiters --max-waiters-per-key --max-watchers " +
 		"--max-unanswered --max-wrong-secrets --http --listen-forward --proxy-protocol --http-trusted-proxies --history " +
 		"--audit-log --audit-prefixes --admin-require-secret --secret-file --admin-secret-file --read-secret-file --tls-client-ca --tls-ca "
