@@ -1,7 +1,5 @@
 package cluster
 
-import "slices"
-
 // Nodes with different lists must still agree on their priority (priority-failover.md 11). Compatible lists order the
 // nodes that they share alike. The rules here are for the other nodes: one that was removed and runs again, or one that
 // is new to a node with an old list. No node can tell which of two lists is the newer one.
@@ -26,14 +24,23 @@ func (m *Member) yieldsTo(p *peer) bool {
 	return p.id > m.cfg.Self // a new node usually has a higher id than the node that it replaces
 }
 
-// electionRank is the rank of a node in an election; listRank is the one in this node's list. All nodes that reach each
-// other come to the same order, which yieldsTo doesn't give for more than two nodes.
+// electionRank is the rank of a node in an election; listRank is the one in this node's list. The more lists lack a
+// node, the later it comes. All nodes that reach each other come to the same order, which yieldsTo doesn't give for more
+// than two nodes.
 func (m *Member) electionRank(id uint8, listRank int) int {
-	lacksIt := func(p *peer) bool { return p.usable() && !p.lists(id) }
-	if listRank < len(m.cfg.Peers) && !slices.ContainsFunc(m.peers, lacksIt) {
+	lacking := 0
+	if listRank >= len(m.cfg.Peers) {
+		lacking++
+	}
+	for _, p := range m.peers {
+		if p.usable() && !p.lists(id) {
+			lacking++
+		}
+	}
+	if lacking == 0 {
 		return listRank
 	}
-	return MaxPeers + MaxID - int(id)
+	return lacking*MaxPeers + MaxID - int(id)
 }
 
 // addPeersOf adds the nodes of the peer's list that the peer reaches and this node doesn't know. A removed node and its

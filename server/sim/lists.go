@@ -116,7 +116,9 @@ func (s *Sim) changeList(leaving, joining *node) {
 	steps = append(steps, func() {
 		s.lists.changing = false
 		s.count("lists changed")
-		if leaving != nil && s.chance(0.6) {
+		// Two removed nodes might be in no common list, and could then never connect.
+		anotherIsBack := slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.removed && !n.isIn(list) })
+		if leaving != nil && !anotherIsBack && s.chance(0.6) {
 			s.bringBack(leaving)
 		}
 	})

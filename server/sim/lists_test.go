@@ -144,6 +144,26 @@ func TestNodesWithDifferentListsElectOne(t *testing.T) {
 	}
 }
 
+// The kept nodes restart, so only the new node 0 and the removed node 3 have the table.
+func TestNewNodeIsElectedBeforeARemovedOne(t *testing.T) {
+	w := newWorld(t, 1, 4)
+	for id, n := range w.nodes {
+		n.peers = listOf(1, 2, 0)
+		if id == 3 {
+			n.peers = listOf(3, 1, 2)
+		}
+		n.start()
+	}
+	w.run(3 * failureTimeout)
+	w.roles(1)
+	for _, n := range w.nodes[1:3] {
+		n.kill()
+		n.start()
+	}
+	w.run(3 * failureTimeout)
+	w.roles(0)
+}
+
 // Node 1 restarts, and the removed node 0 can't dial it. So node 1 only hears from node 2 that some other node is active.
 func TestNodeWaitsForAnActiveNodeThatItDoesNotKnow(t *testing.T) {
 	w := startCluster(t, 1, 3)
