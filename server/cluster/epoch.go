@@ -273,6 +273,16 @@ func (m *Member) mayOvertake() bool {
 	return merged || m.epochs.overtakenUntil-m.now < overtakeBurst*overtakeEvery
 }
 
+// outbiddingProblems reports that mayOvertake holds this node back, so that its clients wait.
+func (m *Member) outbiddingProblems() []string {
+	atLimit := m.epochs.overtakenUntil-m.now >= (overtakeBurst-1)*overtakeEvery
+	if m.role != Active || !atLimit {
+		return nil
+	}
+	return []string{"another node is active too, and the two can't merge their locks: " +
+		"stop any node that you have removed from --peers, and check the network between the nodes"}
+}
+
 // renewAfter lets the second pass in which the peer has started. An epoch that it
 // used before is not above that second.
 const renewAfter = time.Second + 10*time.Millisecond

@@ -202,10 +202,19 @@ func TestEpochsKeepToTheClockInAChain(t *testing.T) {
 			t.Errorf("the epoch of node %d is %v ahead of the clock", n.id, lead)
 		}
 	}
+	for _, id := range []int{0, 1} {
+		if problems := w.nodes[id].status().Problems; len(problems) != 1 || !strings.Contains(problems[0], "is active too") {
+			t.Errorf("node %d has the problems %q", id, problems)
+		}
+	}
 	w.healAll()
 	w.until("the tables are merged", func() bool { return w.sides() == 1 })
 	w.run(moment)
 	if mode := w.nodes[0].proc.mode; mode != contract.Serve {
 		t.Errorf("after the merge, the active node is in mode %v", mode)
+	}
+	w.run(10 * time.Second)
+	if problems := w.nodes[0].status().Problems; len(problems) > 0 {
+		t.Errorf("after the merge, the active node has the problems %q", problems)
 	}
 }
