@@ -182,6 +182,19 @@ func TestNodeWaitsForAnActiveNodeThatItDoesNotKnow(t *testing.T) {
 	w.roles(2)
 }
 
+func TestRemovedNodeLeavesTheStatusWhenItStops(t *testing.T) {
+	w := slip{newList: []int{3, 1, 2}, oldList: []int{0}}.start(t, 1)
+	for _, want := range []int{3, 2} {
+		for _, n := range w.nodes[1:] {
+			if peers := n.status().Peers; len(peers) != want {
+				t.Errorf("node %d shows %+v, want %d peers", n.id, peers, want)
+			}
+		}
+		w.crash(w.nodes[0])
+		w.run(2 * failureTimeout)
+	}
+}
+
 // The ends of a chain of four nodes are both active. They can't merge, but each hears of the other's epochs.
 func TestEpochsKeepToTheClockInAChain(t *testing.T) {
 	w := startCluster(t, 1, 4)
