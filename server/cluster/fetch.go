@@ -15,6 +15,8 @@ func (m *Member) fetchChanges(g *merging) {
 		g.covers = replication.Position{}
 	}
 	switch via := m.pathToActive(g.with); {
+	case g.offer == 0 && m.yieldsTo(g.with):
+		m.finishFetch(g) // it began through another node, before the peer's list was known
 	case m.mayFetchInCircle(g):
 		m.finishFetch(g) // this node then answers the Fetch of the node that outranks it
 	case via != nil:

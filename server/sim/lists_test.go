@@ -144,6 +144,23 @@ func TestNodesWithDifferentListsElectOne(t *testing.T) {
 	}
 }
 
+// The removed node 0 asks node 1 for its table through node 2, before it knows that node 1 doesn't list it.
+func TestMergeTurnsAroundWhenTheListIsKnown(t *testing.T) {
+	s := slip{newList: []int{1, 2}, oldList: []int{0}}
+	w := newWorld(t, 1, 3)
+	w.split(0, 1)
+	w.split(0, 2)
+	w.nodes[1].peers, w.nodes[2].peers = listOf(s.newList...), listOf(s.newList...)
+	w.startAll()
+	w.run(3 * failureTimeout)
+	w.nodes[0].acquire("held", "")
+	w.heal(0, 2)
+	w.until("node 0 begins a merge", func() bool { return w.counts["another node is active too: merging its lock table"] > 0 })
+	w.heal(0, 1)
+	w.run(8 * failureTimeout)
+	s.wantOneActive(w)
+}
+
 // The kept nodes restart, so only the new node 0 and the removed node 3 have the table.
 func TestNewNodeIsElectedBeforeARemovedOne(t *testing.T) {
 	w := newWorld(t, 1, 4)
