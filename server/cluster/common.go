@@ -64,5 +64,8 @@ func (m *Member) shareDescent() {
 }
 
 // needsAllGrants reports whether an offer to the peer must have the old grants too. Without a link, the peer may have
-// restarted unseen.
-func (p *peer) needsAllGrants() bool { return (!p.hadTable && !p.descends) || p.reached != live }
+// restarted unseen. A peer with another list may mean another common table.
+func (m *Member) needsAllGrants(p *peer) bool {
+	hasOldGrants := (p.hadTable || p.descends) && p.list == m.list
+	return !hasOldGrants || p.reached != live
+}

@@ -89,5 +89,5 @@ func (m *Member) offerAsStandby() {
 func (m *Member) beginOffer(g *merging) {
 	m.beat++ // rises with the clock, so a later offer has a greater id
 	g.offer, g.parts = m.beat, 0
-	m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.epochs.known}, g.with.needsAllGrants())
+	m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.epochs.known}, m.needsAllGrants(g.with))
 }

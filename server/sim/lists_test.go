@@ -161,6 +161,30 @@ func TestMergeTurnsAroundWhenTheListIsKnown(t *testing.T) {
 	s.wantOneActive(w)
 }
 
+// Nodes 0 and 1 restart without the removed node 2, and take the table that both have for the common one.
+func TestMergeWithAnotherListHasAllGrants(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	w.run(2 * failureTimeout)
+	w.split(0, 2)
+	w.split(1, 2)
+	for _, n := range w.nodes[:2] {
+		n.kill()
+		n.peers = listOf(0, 1)
+	}
+	w.nodes[0].start()
+	w.nodes[1].start()
+	w.run(3 * failureTimeout)
+	w.nodes[0].acquire("held", "")
+	w.run(4 * failureTimeout)
+	w.split(0, 1)
+	w.heal(1, 2)
+	w.run(4 * failureTimeout)
+	w.nodes[0].kill()
+	if active := w.serving(); !strings.Contains(active.table(), "held") {
+		t.Errorf("node %d serves without the lock", active.id)
+	}
+}
+
 // The kept nodes restart, so only the new node 0 and the removed node 3 have the table.
 func TestNewNodeIsElectedBeforeARemovedOne(t *testing.T) {
 	w := newWorld(t, 1, 4)
