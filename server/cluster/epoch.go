@@ -48,7 +48,7 @@ type epochs struct {
 	takeOp uint64
 	takeAt Time // earliest time to take the next one
 
-	overtakenUntil Time // is later by overtakeEvery for each epoch that was taken toOvertake
+	overtakenUntil Time // each epoch that is taken toOvertake moves this on by overtakeEvery; see mayOvertake
 
 	tokens tokens
 }
