@@ -378,11 +378,11 @@ def test_a_secret_that_changes_is_read_again(tmp_path: Path) -> None:
         assert locks.acquire("door")
 
 
-def certificate(folder: Path) -> tuple[Path, Path]:
+def certificate(folder: Path, name: str = "IP:127.0.0.1") -> tuple[Path, Path]:
     cert, key = folder / "cert", folder / "key"
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=node"
     subprocess.run(
-        [*command.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", str(key), "-out", str(cert)],
+        [*command.split(), "-addext", f"subjectAltName={name}", "-keyout", str(key), "-out", str(cert)],
         check=True,
         capture_output=True,
     )

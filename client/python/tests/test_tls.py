@@ -1,4 +1,4 @@
-"""A failed write harms only its own connection.
+"""The name of a server in TLS, and a failed write, which harms only its own connection.
 
 Only OpenSSL 3.4 or later leaves an error behind, so run `make python-versions` after a change.
 """
@@ -73,3 +73,27 @@ def test_a_context_that_cannot_read_its_files_does_not_end_the_io_thread() -> No
     with mock.patch.object(ssl.SSLContext, "wrap_bio", side_effect=OSError(errno.EMFILE, "Too many")) as wrap_bio:
         clear_tls_error(secure=True)
     wrap_bio.assert_called_once()
+
+
+def test_a_name_may_have_a_final_dot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def look_up(host: str) -> list[str]:
+        looked_up.add(host)
+        return ["127.0.0.1"]
+
+    def has_lifeline() -> bool:
+        sockets = locks._drive()._lifeline_sockets
+        return sockets is not None and any(link.armed for link in list(sockets.open))
+
+    looked_up: set[str] = set()
+    monkeypatch.setattr("stile_lock._driver.dial.look_up", look_up)
+    cert, key = certificate(tmp_path, "DNS:lock1.test")
+    context = ssl.create_default_context(cafile=cert)
+    with Server(flags=[f"--tls-cert={cert}", f"--tls-key={key}"]) as server:
+        _, port = server.addresses.split(":")
+        with stile.Client(f"lock1.test.:{port}", tls=context, free_after_exit=0, connect_timeout=20) as locks:
+            with locks.lock("door"):
+                until(has_lifeline)
+            assert looked_up == {"lock1.test."}, "the lookup needs the dot, or it would use the search list"
+        other = stile.Client(f"lock2.test.:{port}", tls=context, connect_timeout=20)
+        with other, pytest.raises(stile.NoConnection, match="Hostname mismatch"):
+            other.acquire("door")
