@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import functools
+import gc
 import inspect
 import random
 import sys
 import warnings
+import weakref
 from types import SimpleNamespace
 from typing import Any
 
@@ -59,6 +62,47 @@ def test_each_task_sees_its_own_lock(stile_node: str) -> None:
                 locks.locked("{order}")(ship)  # type: ignore[type-var]
 
     asyncio.run(main())
+
+
+def test_a_task_that_starts_its_next_run_keeps_no_earlier_locks(stile_node: str) -> None:
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks, asyncio.TaskGroup() as runs:
+
+            @locks.locked("refresh")
+            async def refresh() -> None:
+                alive.add(locks.current_lock())
+                if next(remaining):
+                    runs.create_task(refresh())
+                else:
+                    gc.collect()
+                    assert len(alive) <= 3
+
+            runs.create_task(refresh())
+
+    alive: weakref.WeakSet[stile.AsyncLock] = weakref.WeakSet()
+    remaining = reversed(range(20))
+    asyncio.run(main())
+
+
+def test_a_job_that_passes_its_context_on_keeps_only_the_locks_that_are_held(stile_node: str) -> None:
+    alive: weakref.WeakSet[stile.Lock] = weakref.WeakSet()
+    with stile.Client(stile_node, retry_for=60) as locks, stile.Client(stile_node, retry_for=60) as other:
+
+        @locks.locked("refresh")
+        def refresh() -> contextvars.Context:
+            assert other.current_lock().key == "service"
+            alive.add(locks.current_lock())
+            return contextvars.copy_context()  # as a scheduler or a new thread does
+
+        @other.locked("service")
+        def serve() -> None:
+            context = refresh()
+            for _ in range(20):
+                context = context.run(refresh)
+            gc.collect()
+            assert len(alive) == 1
+
+        serve()
 
 
 @pytest.mark.parametrize(

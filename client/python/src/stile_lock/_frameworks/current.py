@@ -23,7 +23,10 @@ THREADS_INHERIT = bool(getattr(sys.flags, "thread_inherit_context", False))  # a
 
 @contextlib.contextmanager
 def holding(lock: object) -> Iterator[None]:
-    before = _held.set(((lock, this_thread.identity), *_held.get()))
+    outer = _held.get()
+    if outer:  # a task inherits the entries of the task that has started it, and may outlive their locks
+        outer = tuple((other, caller) for other, caller in outer if not other._released)
+    before = _held.set(((lock, this_thread.identity), *outer))
     try:
         yield
     finally:
