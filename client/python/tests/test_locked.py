@@ -259,6 +259,15 @@ def test_a_lock_above_a_decorator_that_registers_the_function_is_reported() -> N
     asyncio.run(tasks.close())
 
 
+@pytest.mark.parametrize("module", ["airflow.decorators.base", "airflow.sdk.bases.decorator"], ids=["2", "3"])
+def test_a_lock_above_a_task_of_airflow_is_reported(module: str) -> None:
+    task = type("_TaskDecorator", (), {"__module__": module, "__call__": ship})()
+    with stile.Client("127.0.0.1:1") as locks:
+        for decorate in decorators(locks):
+            with pytest.warns(UserWarning, match="put the decorator of airflow first"):
+                decorate(task)
+
+
 def test_the_order_is_reported_before_a_lazy_proxy_is_evaluated() -> None:
     class Proxy(Registered):
         def __getattribute__(self, name: str) -> None:

@@ -12,7 +12,7 @@ import warnings
 from collections.abc import Callable
 
 # Their decorators register the function that they get, and return an object in its place.
-_PACKAGES = frozenset(["celery", "click", "dramatiq", "huey", "procrastinate", "taskiq"])
+_PACKAGES = frozenset(["airflow", "celery", "click", "dramatiq", "huey", "procrastinate", "taskiq"])
 
 
 def warn_of_order(func: Callable[..., object]) -> None:
