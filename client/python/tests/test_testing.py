@@ -116,15 +116,17 @@ sys.stdin.read()
 
 
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["stile_lock.testing"]'])
-def test_pytest_finds_the_fixtures(tmp_path: Path, conftest: str) -> None:
+def test_pytest_finds_the_fixtures_which_ignore_the_environment(tmp_path: Path, conftest: str) -> None:
     """It needs the installed wheel."""
     (tmp_path / "conftest.py").write_text(conftest)
     (tmp_path / "test_it.py").write_text("""
-import stile_lock
+import time, stile_lock
 def test_it(stile_node, stile_test_server):
     for address in (stile_node, stile_test_server.addresses):
-        with stile_lock.Client(address, retry_for=60) as locks:
-            locks.acquire("door").release()
+        with stile_lock.Client(address, retry_for=60) as locks, locks.lock("door", lease=500) as lock:
+            assert lock.expires > time.monotonic() + 100
 """)
+    (secret := tmp_path / "secret").write_text("the-secret-of-a-real-installation")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    environment.update(STILE_SECRET_FILE=str(secret), STILE_MAX_LEASE="100s", STILE_CONFIG=str(tmp_path / "missing"))
     subprocess.run([sys.executable, "-m", "pytest", "-Werror"], cwd=tmp_path, env=environment, check=True, timeout=100)

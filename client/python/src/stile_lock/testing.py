@@ -102,6 +102,13 @@ class Node:
         self._folder.cleanup()
 
 
+class _IsolatedNode(Node):
+    """Ignores all STILE_ variables, as a Server does, but also works with a stiled that has no test server."""
+
+    def _environment(self) -> dict[str, str]:
+        return {name: value for name, value in os.environ.items() if not name.startswith("STILE_")}
+
+
 try:
     import pytest
 except ImportError:
@@ -111,7 +118,7 @@ else:
     @pytest.fixture
     def stile_node() -> Iterator[str]:
         """The address of a lock server."""
-        with Node() as node:
+        with _IsolatedNode() as node:
             yield node.address
 
     @pytest.fixture
