@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import sqlite3
 import sys
 import unittest
+from typing import Any
 
 import django
 import pytest
 from django.conf import settings
 from django.db import connection, connections, transaction
-from django.test import TestCase
+from django.test import RequestFactory, TestCase
+from django.utils.decorators import method_decorator
+from django.views import View
+from django.views.decorators.csrf import csrf_exempt
 
 import stile_lock as stile
 
@@ -107,6 +112,48 @@ class Tests(TestCase):  # type: ignore[misc]
                 lock = add("b")
             assert lock.held
         assert not lock.held
+
+    def test_a_view_under_method_decorator(self) -> None:
+        def post(self: object, request: object, pk: int) -> object:
+            return locks.current_lock().key
+
+        order = locks.locked("order/{pk}")
+        for method in (
+            method_decorator(order)(post),
+            method_decorator([order, csrf_exempt])(post),
+            method_decorator(order)(method_decorator(csrf_exempt)(post)),
+            method_decorator(order)(transaction.atomic(post)),
+        ):
+            assert post_to(view_with(method)) == "order/7"
+        whole_view = method_decorator(locks.locked("{request.method}/{kwargs[pk]}"), name="dispatch")
+        assert post_to(whole_view(view_with(post))) == "POST/7"
+        with pytest.raises(ValueError, match="names none of the parameters: request, pk"):
+            post_to(view_with(method_decorator(locks.locked("order/{id}"))(post)))
+        with pytest.raises(ValueError, match="without spaces"):
+            method_decorator(locks.locked("order {pk}"))(post)
+
+    def test_an_asynchronous_view_under_method_decorator(self) -> None:
+        async def post(self: object, request: object, pk: int) -> object:
+            return tasks.current_lock().key
+
+        async def is_free(self: object, request: object, pk: int) -> bool:
+            return bool(await tasks.run_if_free("door", lambda lock: asyncio.sleep(0)))
+
+        tasks = stile.AsyncClient(address, retry_for=60)
+        order = tasks.locked("order/{pk}")
+        assert asyncio.run(post_to(view_with(method_decorator(order)(post)))) == "order/7"
+        assert not asyncio.run(post_to(view_with(method_decorator(tasks.lock("door"))(is_free))))
+        with pytest.raises(TypeError, match="use AsyncClient"):
+            post_to(method_decorator(locks.locked("door"), name="dispatch")(view_with(post)))
+        asyncio.run(tasks.close())
+
+
+def view_with(post: object) -> type:
+    return type("Order", (View,), {"post": post})
+
+
+def post_to(view: Any) -> Any:
+    return view.as_view()(RequestFactory().post("/"), pk=7)
 
 
 assert unittest.TextTestRunner().run(unittest.defaultTestLoader.loadTestsFromTestCase(Tests)).wasSuccessful()

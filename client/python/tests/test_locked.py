@@ -123,6 +123,16 @@ def test_keys(text: str, order: object, key: str) -> None:
     assert Template(text, ship).key([order], {}) == key
 
 
+def test_a_partial_function_has_only_its_remaining_parameters() -> None:
+    def retry(func: Any, *args: Any) -> None: ...
+
+    for partial in (functools.partial(ship, 7), functools.wraps(ship)(functools.partial(ship, 7))):
+        assert Template("o/{part}", partial).key([2], {}) == "o/2"
+        assert Template("o/{part}", logged(partial)).key([], {}) == "o/1"
+    assert Template("o/{part}", functools.wraps(ship)(functools.partial(ship, part=3))).key([7], {}) == "o/3"
+    assert Template("o/{order}", functools.wraps(ship)(functools.partial(retry, ship))).key([7], {}) == "o/7"
+
+
 def test_an_object_without_a_text_is_refused() -> None:
     with pytest.raises(TypeError, match="differs in each process"):
         Template("o/{order}", ship).key([object()], {})

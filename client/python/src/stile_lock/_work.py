@@ -14,6 +14,7 @@ import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any
 
+from ._frameworks.method_decorator import is_dummy
 from ._frameworks.span import Span
 
 Future = asyncio.Future[Any] | concurrent.futures.Future[Any]
@@ -42,6 +43,8 @@ def check_synchronous(func: Callable[..., object]) -> None:
 
 def check_coroutine(func: Callable[..., object]) -> None:
     """Accepts a coroutine function, also behind decorators or as the method `__call__` of an object."""
+    if is_dummy(func):
+        return
     inner = inspect.unwrap(func, stop=inspect.iscoroutinefunction)
     if not (inspect.iscoroutinefunction(inner) or inspect.iscoroutinefunction(type(inner).__call__)):
         raise TypeError(

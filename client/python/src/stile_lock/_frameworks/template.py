@@ -17,6 +17,7 @@ from .._driver.log import Log
 from .._keys import key_of
 from .._machine import wire
 from .._work import name_of
+from .method_decorator import is_dummy, with_true_signature
 
 _FIELD = re.compile(r"(\w+)(?:\.[^\W\d]\w*|\[[^\]]+\])*")
 _ADDRESS = re.compile(r"<.* at 0x[0-9A-Fa-f]+>")
@@ -24,6 +25,7 @@ _ADDRESS = re.compile(r"<.* at 0x[0-9A-Fa-f]+>")
 
 def signature_of(func: Callable[..., object]) -> inspect.Signature:
     """Since Python 3.14, an annotation may name a type that is defined later, or only for the type checker."""
+    func = with_true_signature(func)
     if sys.version_info >= (3, 14):
         import annotationlib
 
@@ -65,13 +67,16 @@ class Template(string.Formatter):
                 after_field = False
                 continue
             match = _FIELD.fullmatch(field)
-            if not match or match[1] not in self._signature.parameters:
+            if not match or not self._may_name(match[1]):
                 raise ValueError(f"{{{field}}} names none of the parameters: {', '.join(self._signature.parameters)}")
             if conversion not in (None, "s", "r", "a") or "{" in (spec or ""):
                 raise ValueError(f"after {field} it may have !s, !r or !a, and a format without fields")
             if after_field and not literal:
                 raise ValueError("put a separator between its fields, or 1 and 23 would be the same as 12 and 3")
             after_field = True
+
+    def _may_name(self, parameter: str) -> bool:
+        return parameter in self._signature.parameters or is_dummy(self._func)
 
     def key(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         arguments = self._signature.bind(*args, **kwargs)

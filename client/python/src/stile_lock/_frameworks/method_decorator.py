@@ -1,0 +1,31 @@
+"""Django's method_decorator, which applies a decorator to a dummy function, and then again at each call."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable
+
+
+def is_dummy(func: Callable[..., object]) -> bool:
+    """Django never calls its dummy, which has neither the method's parameters nor its kind."""
+    return inspect.isfunction(func) and (func.__module__, func.__name__) == ("django.utils.decorators", "dummy")
+
+
+def with_true_signature(func: Callable[..., object]) -> Callable[..., object]:
+    """Returns a function with the parameters that func takes.
+
+    At each call, Django decorates a partial object that functools.wraps has disguised as the unbound method. Python
+    then reports the parameters of that method, including `self`, which the partial object has already filled.
+    """
+    inner = inspect.unwrap(func, stop=_has_own_signature)
+    if not isinstance(inner, functools.partial):
+        return func
+    unbound = getattr(inner.func, "__func__", inner.func)
+    if unbound is not getattr(inner, "__wrapped__", None):
+        return func
+    return functools.partial(inner.func, *inner.args, **inner.keywords)
+
+
+def _has_own_signature(func: Callable[..., object]) -> bool:
+    return isinstance(func, functools.partial) or inspect.ismethod(func) or hasattr(func, "__signature__")
