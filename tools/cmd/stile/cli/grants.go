@@ -29,7 +29,7 @@ type waiting struct {
 	NoWait bool           `short:"n" help:"Don't wait for KEY: fail at once if it is busy."`
 
 	awaitsNode bool // also with NoWait, see triesAgain
-	quiet      bool // nothing is said of an outage
+	quiet      bool // nothing is said of an outage, or of a wait for the own job
 }
 
 // sharing has the flags for shared locks.
@@ -122,9 +122,10 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 			a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", strings.Join(keys, " "))
 		}
 	})
-	stopSaying := func() {}
+	stopSaying, stopLooking := func() {}, func() {}
 	if !w.quiet {
 		stopSaying = a.sayIfNoServer(c)
+		stopLooking = a.sayIfOwnLock(c, keys...)
 	}
 	opts = append(opts, client.Wait(w.limit()), client.Lease(lease))
 	began := time.Now()
@@ -136,6 +137,7 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 		lock, err = c.AcquireAll(ctx, keys, opts...)
 	}
 	stopSaying()
+	stopLooking()
 	hint.Stop()
 	got := stopWatching()
 	if got != nil {

@@ -53,7 +53,10 @@ func (k *leadCommand) Run(a *app) error {
 	var out job.Outcome
 	var runErr error
 	ended := false // by a signal, while the command ran
+	stopLooking := a.sayIfOwnLock(c, k.Key)
+	defer stopLooking()
 	err = c.Lead(signals.ctx, k.Key, func(_ context.Context, term *client.Lock) error {
+		stopLooking()
 		if !signals.during(func(signals chan os.Signal) {
 			out, runErr = k.run(a, command, term, []*client.Lock{term}, 0, signals)
 		}) {

@@ -184,9 +184,10 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 	grace := min(k.Grace, job.MaxGrace(shortestLease(locks)))
 	// An enclosing stile lock may have set these.
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		return strings.HasPrefix(kv, "STILE_KEY=") || strings.HasPrefix(kv, "STILE_TOKEN=") || strings.HasPrefix(kv, "STILE_TOKENS=")
+		name, _, _ := strings.Cut(kv, "=")
+		return slices.Contains([]string{"STILE_KEY", "STILE_TOKEN", "STILE_TOKENS", jobTokensVariable}, name)
 	})
-	command.Env = append(env, "STILE_KEY="+k.Key, "STILE_TOKEN="+strconv.FormatUint(tokens[0], 10))
+	command.Env = append(env, "STILE_KEY="+k.Key, "STILE_TOKEN="+strconv.FormatUint(tokens[0], 10), jobTokensEntry(locks))
 	if len(tokens) > 1 {
 		command.Env = append(command.Env, "STILE_TOKENS="+strings.Trim(fmt.Sprint(tokens), "[]"))
 	}

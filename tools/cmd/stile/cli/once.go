@@ -86,8 +86,10 @@ func (k *onceCommand) Run(a *app) error {
 	var runErr error
 	ran := false
 	stopSaying := a.sayIfNoServer(c)
+	stopLooking := a.sayIfOwnLock(c, k.Key)
 	result, err := c.RunOnce(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
 		stopSaying()
+		stopLooking()
 		ran = signals.during(func(signals chan os.Signal) {
 			out, runErr = k.run(a, command, lock, []*client.Lock{lock}, k.MaxHold, signals)
 		})
@@ -103,6 +105,7 @@ func (k *onceCommand) Run(a *app) error {
 		return nil
 	}, client.Wait(wait), client.Lease(k.Lease))
 	stopSaying()
+	stopLooking()
 
 	switch {
 	case !ran && signals.ctx.Err() != nil:
