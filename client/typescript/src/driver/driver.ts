@@ -7,6 +7,7 @@
  * - clock.ts: the real clock and timers, also under a test's fake timers
  * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
  * - secret.ts: the secret, from a string, a file or a function
+ * - tls-name.ts: the name of a server in a TLS handshake
  * - hanging-dials.ts: dials that would hold up the end of the program (13.31)
  * - lifeline.ts: the socket of a lifeline (13.29)
  * - log.ts: the calls of the user's logger, and the default log (13.34)
@@ -33,6 +34,7 @@ import { ClientLog, type Log } from "./log.js";
 import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
 import { checkStack } from "./stack.js";
+import { serverNameOf } from "./tls-name.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
@@ -544,7 +546,7 @@ export class Driver {
 		this.dialling.set(endpoint, link);
 		await once(plain.on("error", fail), "connect");
 		if (this.tls) {
-			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host }).unref();
+			link.socket = tls.connect({ servername: serverNameOf(host), ...this.tls, socket: plain, host }).unref();
 			await once(link.socket.on("error", fail), "secureConnect");
 		}
 		if (this.dialling.get(endpoint) === link) {

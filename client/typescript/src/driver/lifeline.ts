@@ -9,6 +9,7 @@ import type { Target } from "../machine/endpoint.js";
 import type { Lifeline, Link } from "../machine/lifeline.js";
 import { clearTimeout, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { HangingDials } from "./hanging-dials.js";
+import { serverNameOf } from "./tls-name.js";
 
 /** The oldest versions that were seen to reset a connection. In Bun 1.3, resetAndDestroy closes it in order. */
 const RESETS_SINCE = { bun: "1.5.0", deno: "2.8.3" };
@@ -153,5 +154,5 @@ function startTls(plain: net.Socket, host: string, options: tls.ConnectionOption
 		},
 	});
 	plain.on("data", (data) => socket.push(data));
-	return tls.connect({ servername: net.isIP(host) ? "" : host, ...options, socket, host });
+	return tls.connect({ servername: serverNameOf(host), ...options, socket, host });
 }
