@@ -86,3 +86,29 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 		}
 	};
 }
+
+/**
+ * Runs a step with a signal that is aborted as soon as one of the sources is. Of several reasons, the first source's wins.
+ * AbortSignal.any would leave a note in each source for good, in Node.js 20 and 22.
+ */
+export async function withAnySignal<T>(
+	sources: readonly (AbortSignal | undefined)[],
+	step: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+	const any = new AbortController();
+	const check = () => {
+		const aborted = sources.find((source) => source?.aborted);
+		if (aborted) {
+			any.abort(aborted.reason);
+		}
+	};
+	check();
+	const unlisteners = sources.map((source) => onAbort(source, check));
+	try {
+		return await step(any.signal);
+	} finally {
+		for (const unlisten of unlisteners) {
+			unlisten();
+		}
+	}
+}

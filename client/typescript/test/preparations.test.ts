@@ -93,3 +93,13 @@ test("a renewal in the background does not wait for the lookup of another name",
 	await until(() => lookups > before);
 	assert.equal(lock.key, "door"); // a lock that is collected is not renewed
 });
+
+test("the names of slow lookups are bounded, and the latest stay", async () => {
+	const preparations = new Preparations({ isUrgent: () => true, isConnecting: () => false, isStopped: () => false });
+	const hosts = Array.from({ length: 1100 }, (_, i) => `pod-${i}`);
+	const slow: Set<string> = Reflect.get(preparations, "slow");
+	// A lookup counts as slow until it has ended.
+	const seen = sleep(0).then(() => [slow.size, slow.has("the lookup of pod-1099")]);
+	await Promise.all(hosts.map((host) => preparations.shareLookup(host, () => seen)));
+	assert.deepEqual(await seen, [1000, true]);
+});

@@ -56,7 +56,7 @@ export class Driver {
 	/** The options of TLS as `targetsOf` has last read them, which it does before each dial. */
 	tls: tls.ConnectionOptions | undefined;
 	private readonly links = new Map<Conn, Link>();
-	private readonly dialling = new Map<Endpoint, Link>();
+	private readonly dialling = new Map<Endpoint, Link & { attempt: number }>();
 	private readonly preparations = new Preparations({
 		isUrgent: () => this.isAlive || this.machine.pool.endpoints.some(({ isDemanded }) => isDemanded),
 		isConnecting: () => this.hangingDials.areUnderWay,
@@ -458,6 +458,7 @@ export class Driver {
 		setImmediate(() => {
 			this.wakesAt = Number.POSITIVE_INFINITY;
 			this.act((machine, now) => machine.tick(now));
+			this.guard(this.dropEndedDials);
 		});
 	}
 
@@ -507,7 +508,7 @@ export class Driver {
 			this.act((_, now) => (conn ? conn.fail(messageOf(error), now) : endpoint.failed(attempt, messageOf(error), now)));
 		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
 		try {
-			const link = await this.open(endpoint, ip, received, fail);
+			const link = await this.open(endpoint, attempt, ip, received, fail);
 			const peer = peerOf(link.socket);
 			this.guard(() => {
 				conn = this.machine.dialled(endpoint, attempt, peer, secret, monotonic());
@@ -531,9 +532,23 @@ export class Driver {
 		return this.machine.closed ? 0 : this.machine.connectTimeoutMs;
 	}
 
-	/** Connects, and completes the TLS handshake. The endpoint's next dial aborts one that hangs. */
+	/**
+	 * Closes and forgets the sockets of the dials that the machine has given up. That can't be left to an endpoint's next dial,
+	 * because an address from a redirect is removed (SPEC.md 13.8).
+	 */
+	private dropEndedDials(): void {
+		for (const [endpoint, link] of this.dialling) {
+			if (link.attempt !== endpoint.attempt || !endpoint.dialling) {
+				reset(link);
+				this.dialling.delete(endpoint);
+			}
+		}
+	}
+
+	/** Connects, and completes the TLS handshake. */
 	private async open(
 		endpoint: Endpoint,
+		attempt: number,
 		ip: string,
 		received: (bytes: string) => void,
 		fail: (error: Error) => void,
@@ -541,7 +556,7 @@ export class Driver {
 		const { host, port } = endpoint.address;
 		const plain = net.connect({ host: ip, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
 		this.hangingDials.watch(plain);
-		const link = { plain, socket: plain };
+		const link = { plain, socket: plain, attempt };
 		reset(this.dialling.get(endpoint));
 		this.dialling.set(endpoint, link);
 		await once(plain.on("error", fail), "connect");

@@ -4,6 +4,7 @@ import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 const PREPARE_WITHIN = 30_000;
 const SLOW = 1000; // quicker tasks leave gaps between the dials in the background by themselves
 const LOOK_EVERY = 20;
+const MAX_SLOW = 1000; // redirects can name ever new hosts
 
 /**
  * The lookups of all clients that have not ended, whether or not a dial still waits for them. The user's functions don't count,
@@ -26,7 +27,7 @@ export interface PreparationHost {
  */
 export class Preparations {
 	private readonly pending = new Map<string, Promise<unknown>>();
-	/** The names of the tasks whose last run has not ended quickly. */
+	/** The names of the tasks whose last run has not ended quickly, in the order of those runs. */
 	private readonly slow = new Set<string>();
 	/** Resolved when the last of the waiting tasks starts. */
 	private lastTurn: Promise<void> = Promise.resolve();
@@ -87,7 +88,12 @@ export class Preparations {
 
 	private async run<T>(name: string, task: () => Promise<T>): Promise<T> {
 		const began = monotonic();
+		this.slow.delete(name);
 		this.slow.add(name);
+		if (this.slow.size > MAX_SLOW) {
+			const [oldest = ""] = this.slow;
+			this.slow.delete(oldest);
+		}
 		try {
 			return await task();
 		} finally {
