@@ -27,8 +27,10 @@ from test_hosts import ENVIRONMENT
 import stile_lock as stile
 from stile_lock.testing import Server
 
-# A withdrawal of 13 or 14 loses its lock. With 13 the client learns that at once, and with 14 only at the release.
+# Some amounts lose their lock: 13 and 14 before the UPDATE, 15 during the UPDATE, and 16 during the commit. The client
+# learns of the loss at once, but with 14 only at the release. The UPDATE of 17 lasts until the file `go-on` exists.
 MODELS = """
+import asyncio, os, time
 from sqlalchemy import Column, Integer, create_engine, event, orm
 import stile_lock
 engine = create_engine("sqlite:///db")
@@ -38,17 +40,34 @@ class Account(orm.declarative_base()):
     id = Column(Integer, primary_key=True)
     balance = Column(Integer)
 
+def lose_the_lock(is_told):
+    import bank
+    with stile_lock.Client.from_env() as rival:
+        token = rival.holder("account/7").token
+        if is_told:
+            asyncio.run(bank.locks.release("account/7", token))
+            time.sleep(0.1)  # a request that the loss cancels would be answered meanwhile
+        else:
+            rival.release("account/7", token)
+
 @event.listens_for(Account.balance, "set")
-def lose_the_lock(account, new, old, _):
-    if old - new in (13, 14):
-        import asyncio, bank
-        with stile_lock.Client.from_env() as rival:
-            key = f"account/{account.id}"
-            token = rival.holder(key).token
-            if old - new == 13:
-                asyncio.run(bank.locks.release(key, token))
-            else:
-                rival.release(key, token)
+def before_the_update(account, new, old, _):
+    global amount
+    amount = old - new
+    if amount in (13, 14):
+        lose_the_lock(is_told=amount == 13)
+
+@event.listens_for(Account, "before_update")
+def during_the_update(*_):
+    if amount == 15:
+        lose_the_lock(is_told=True)
+    while amount == 17 and not os.path.exists("go-on"):
+        time.sleep(0.01)
+
+@event.listens_for(engine, "commit")
+def during_the_commit(_):
+    if amount == 16:
+        lose_the_lock(is_told=True)
 """
 
 
@@ -62,8 +81,8 @@ def environment_for(addresses: str) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def bank(addresses: str, folder: Path) -> Iterator[Callable[[int], int]]:
-    """Runs the application for FastAPI, and yields a function that withdraws an amount from an account of 100."""
+def bank(addresses: str, folder: Path) -> Iterator[tuple[Callable[[int], int], subprocess.Popen[bytes]]]:
+    """Runs the application for FastAPI. Yields a function that withdraws from an account of 100, and the process."""
 
     def withdraw(amount: int) -> int:
         url = f"http://127.0.0.1:{port}/accounts/7/withdraw?amount={amount}"
@@ -80,7 +99,7 @@ def bank(addresses: str, folder: Path) -> Iterator[Callable[[int], int]]:
         command = [sys.executable, "-m", "uvicorn", "bank:app", f"--fd={fd}", "--log-level=warning"]
         web = subprocess.Popen(command, cwd=folder, env=environment_for(addresses), pass_fds=[fd], stderr=log)
     try:
-        yield withdraw
+        yield withdraw, web
     finally:
         web.kill()
         web.wait()
@@ -94,7 +113,7 @@ def test_fastapi_serves_more_requests_for_a_key_than_it_has_threads(node: Server
     with (
         ThreadPoolExecutor(100) as pool,
         stile.Client(node.addresses, retry_for=60) as locks,
-        bank(node.addresses, tmp_path) as withdraw,
+        bank(node.addresses, tmp_path) as (withdraw, _),
     ):
         with locks.lock("account/7"):
             balances = pool.map(withdraw, [1] * 100)
@@ -108,14 +127,16 @@ def test_fastapi_reports_each_failure(node: Server, tmp_path: Path) -> None:
             withdraw(amount)
         failure.value.close()
 
-    with bank(node.addresses, tmp_path) as withdraw:
+    with bank(node.addresses, tmp_path) as (withdraw, _):
         assert_fails(500)  # the database refuses the commit
         assert not node.is_held("account/7")
         assert withdraw(14) == 86  # it has committed, so an error would invite a second withdrawal
         until(lambda: "LeaseLost" in (tmp_path / "log").read_text())
         assert_fails(13)
-        assert withdraw(10) == 76
-    with bank(NO_NODE, tmp_path) as withdraw:
+        assert_fails(15)
+        assert withdraw(16) == 70
+        assert withdraw(10) == 60
+    with bank(NO_NODE, tmp_path) as (withdraw, _):
         assert_fails(1)
 
 
