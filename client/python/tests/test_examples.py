@@ -8,13 +8,15 @@ import http.client
 import os
 import re
 import runpy
+import select
+import signal
 import socket
 import sqlite3
 import subprocess
 import sys
 import textwrap
-import time
 import venv
+from collections.abc import Iterable
 from pathlib import Path
 from unittest import mock
 
@@ -129,12 +131,21 @@ def test_leader(stile_node: str) -> None:
         assert process.stdout
         return int(process.stdout.readline().removeprefix("report of term "))
 
+    def next_leader(followers: Iterable[subprocess.Popen[str]]) -> subprocess.Popen[str]:
+        by_output = {process.stdout: process for process in followers if process.stdout}
+        reporting, _, _ = select.select(by_output, [], [], 19)
+        assert len(reporting) == 1, "the lock was released: its lease had 20 s or more left"
+        return by_output[reporting[0]]
+
     with contextlib.ExitStack() as cleanup:
         first, first_port = replica()
         first_term = term(first)
-        second, second_port = replica()
-        assert (role(first_port), role(second_port)) == (b"leader\n", b"follower\n")
-        started = time.monotonic()
-        first.terminate()
-        assert term(second) > first_term
-        assert time.monotonic() - started < 19, "the lock was released: its lease had 20 s or more left"
+        followers = dict([replica(), replica()])
+        assert [role(port) for port in (first_port, *followers.values())] == [b"leader\n", b"follower\n", b"follower\n"]
+        leader, last_term = first, first_term
+        for number in (signal.SIGTERM, signal.SIGINT):
+            leader.send_signal(number)
+            leader = next_leader(followers)
+            del followers[leader]
+            last_term, term_before = term(leader), last_term
+            assert last_term > term_before

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import textwrap
 import threading
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -72,6 +73,10 @@ def during_the_commit(_):
 
 
 NO_NODE = "127.0.0.1:1"
+SIGNALS = [signal.SIGTERM, signal.SIGINT]
+
+# A shell starts a background job, which these tests may be, with SIGINT ignored.
+AS_IN_A_TERMINAL = "import signal as _signal; _signal.signal(_signal.SIGINT, _signal.default_int_handler)\n"
 
 
 def environment_for(addresses: str) -> dict[str, str]:
@@ -140,6 +145,24 @@ def test_fastapi_reports_each_failure(node: Server, tmp_path: Path) -> None:
         assert_fails(1)
 
 
+def test_fastapi_finishes_its_request_after_a_signal(tmp_path: Path) -> None:
+    def shut_down(number: signal.Signals) -> None:
+        (folder := tmp_path / number.name).mkdir()
+        with Server() as node, ThreadPoolExecutor() as client, bank(node.addresses, folder) as (withdraw, web):
+            balance = client.submit(withdraw, 17)
+            until(lambda: node.is_held("account/7"))
+            web.send_signal(number)
+            time.sleep(0.3)  # uvicorn looks for a signal every 0.1 s; on a slow machine this can only miss a fault
+            assert node.is_held("account/7")
+            (folder / "go-on").touch()
+            assert balance.result() == 83
+            web.wait(60)
+            assert not node.is_held("account/7")
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(shut_down, SIGNALS))
+
+
 def test_a_block_outlasts_its_thread_although_it_is_cancelled_twice(node: Server) -> None:
     def build_report() -> None:
         began.set()
@@ -171,21 +194,24 @@ def test_a_block_outlasts_its_thread_although_it_is_cancelled_twice(node: Server
 IMPORTER = """
 import asyncio, os, time
 def say(): os.write(1, b"working\\n")
+def end():
+    os.read(0, 1)
+    os.write(1, b"ended\\n")
 def import_next_batch():
     say()
-    os.read(0, 1)
+    end()
 async def import_batches():
     try:
         say()
         await asyncio.sleep(600)
     finally:
-        os.read(0, 1)
+        end()
 def run_due_tasks(token):
     try:
         say()
         while True: time.sleep(0.01)
     finally:
-        os.read(0, 1)
+        end()
 """
 
 WORKER = recipe("client/python/README.md", "# worker.py")
@@ -194,29 +220,64 @@ LEADER = recipe("docs/leader-election.md", "locks.lead(")
 
 
 def test_the_shutdowns_keep_the_lock_for_work_that_outlasts_its_lease(tmp_path: Path) -> None:
-    def shut_down(code: str, key: str) -> None:
+    def shut_down(code: str, key: str, number: signal.Signals) -> None:
         with Server(flags=[f"--default-lease={lease}s"]) as node, stile.Client(node.addresses, retry_for=60) as rival:
             environment = environment_for(node.addresses)
-            command, pipe = [sys.executable, "-c", code], subprocess.PIPE
+            command, pipe = [sys.executable, "-c", AS_IN_A_TERMINAL + code], subprocess.PIPE
             with subprocess.Popen(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe) as worker:
                 assert worker.stdin
                 assert worker.stdout
                 try:
                     assert worker.stdout.readline() == b"working\n"
-                    worker.send_signal(signal.SIGTERM)
+                    worker.send_signal(number)
                     with pytest.raises(stile.NotGranted):
                         rival.acquire(key, wait=lease + 0.5)
                     worker.stdin.close()
-                    assert worker.wait(60) == 0
+                    is_unhandled = (key, number) == ("scheduler", signal.SIGINT)
+                    assert worker.wait(60) == (-number if is_unhandled else 0)
+                    assert worker.stdout.read() == b"ended\n"
                     assert not node.is_held(key)
                 finally:
                     worker.kill()
 
     lease = 2
     (tmp_path / "importer.py").write_text(IMPORTER)
-    programs = [WORKER, ASYNC_WORKER, f"import signal, sys, stile_lock\nfrom importer import run_due_tasks\n{LEADER}"]
-    with ThreadPoolExecutor(len(programs)) as pool:
-        list(pool.map(shut_down, programs, ["import", "import", "scheduler"]))
+    leader = f"import signal, sys, stile_lock\nfrom importer import run_due_tasks\n{LEADER}"
+    programs = [(WORKER, "import"), (ASYNC_WORKER, "import"), (leader, "scheduler")]
+    with ThreadPoolExecutor(len(programs) * len(SIGNALS)) as pool:
+        shutdowns = [pool.submit(shut_down, code, key, number) for code, key in programs for number in SIGNALS]
+    for shutdown in shutdowns:
+        shutdown.result()
+
+
+# Stands for the provider, which answers when the test writes a line.
+SLOW_PROVIDER = """
+def call_provider(refresh):
+    print("working", flush=True)
+    input()
+    return {"access_token": "access-2", "refresh_token": "refresh-2", "expires_in": 3600}
+"""
+
+
+@pytest.mark.parametrize("number", SIGNALS)
+def test_a_replica_saves_its_refresh_token_after_a_signal(node: Server, tmp_path: Path, number: int) -> None:
+    code = recipe("docs/oauth-refresh.md", "# replica.py")
+    code = code.replace("def access_token(", f"{SLOW_PROVIDER}\ndef access_token(")
+    command, pipe = [sys.executable, "-c", AS_IN_A_TERMINAL + code], subprocess.PIPE
+    environment = environment_for(node.addresses)
+    with contextlib.closing(sqlite3.connect(tmp_path / "oauth.db")) as db:
+        db.execute("CREATE TABLE credentials AS SELECT 'alice' AS user_id, '' AS access, '' AS refresh, 0 AS expires")
+        with subprocess.Popen(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe) as replica:
+            assert replica.stdout
+            try:
+                assert replica.stdout.readline() == b"working\n"
+                replica.send_signal(number)
+                assert node.is_held("oauth/alice")
+                replica.communicate(b"\n", timeout=60)
+            finally:
+                replica.kill()
+        assert db.execute("SELECT refresh FROM credentials").fetchall() == [("refresh-2",)]
+    assert not node.is_held("oauth/alice")
 
 
 # The variable DAY says what happens to the first batch.
