@@ -5,6 +5,8 @@ import contextlib
 import http.server
 import re
 import ssl
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -17,6 +19,7 @@ import pytest
 import requests
 from recipes import ROOT, Work, WorkFailed, execute, recipe
 from test_direct import until
+from test_hosts import ENVIRONMENT
 
 import stile_lock
 from stile_lock.testing import Server
@@ -242,6 +245,37 @@ def test_the_tests_of_the_guide(stile_test_server: Server, stile_test_cluster: S
     tests = execute(recipe("docs/testing.md", "def test_"))
     tests["test_a_lost_lock_is_reported"](stile_test_server)
     tests["test_a_lock_survives_a_failover"](stile_test_cluster)
+
+
+APPLICATION = """
+import stile_lock
+locks = stile_lock.Client.from_env()
+
+@locks.locked("order/{id}")
+def ship(id, look):
+    return look(f"order/{id}")
+"""
+
+TESTS_OF_THE_APPLICATION = """
+import app, pytest
+
+@pytest.mark.parametrize("turn", range(2))
+def test_the_job_runs(turn):
+    assert app.locks.run_once("invoices", "day", lambda lock: None).status == "ran"
+
+def test_the_order_is_locked(stile_server):
+    assert app.ship(7, stile_server.is_held)
+"""
+
+
+def test_the_tests_of_an_application_reach_only_their_own_node(shared_node: Server, tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text(recipe("docs/testing.md", "# conftest.py"))
+    (tmp_path / "app.py").write_text(APPLICATION)
+    (tmp_path / "test_app.py").write_text(TESTS_OF_THE_APPLICATION)
+    environment = {name: value for name, value in ENVIRONMENT.items() if not name.startswith("PYTEST_")}
+    environment.update(STILE_ADDRS=shared_node.addresses, STILE_TLS="true", STILE_SECRET_FILE=str(tmp_path / "missing"))
+    subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=environment, check=True, timeout=100)
+    assert not shared_node.is_held("invoices")
 
 
 class Routed(Exception):
