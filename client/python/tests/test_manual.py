@@ -22,6 +22,7 @@ from test_direct import until
 from test_hosts import ENVIRONMENT
 
 import stile_lock
+from stile_lock._server import find_stiled
 from stile_lock.testing import Server
 
 SKIP = recipe("docs/patterns.md", "run_if_free")
@@ -276,6 +277,22 @@ def test_the_tests_of_an_application_reach_only_their_own_node(shared_node: Serv
     environment.update(STILE_ADDRS=shared_node.addresses, STILE_TLS="true", STILE_SECRET_FILE=str(tmp_path / "missing"))
     subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=environment, check=True, timeout=100)
     assert not shared_node.is_held("invoices")
+
+
+@pytest.mark.parametrize("joint", ["&&", "|"])
+@pytest.mark.parametrize("status", [0, 3])
+def test_the_cure_for_two_commands_locks_both_and_reports_a_failed_dump(
+    shared_node: Server, tmp_path: Path, joint: str, status: int
+) -> None:
+    (cure,) = re.findall(r"`(stile lock db [^`]*-c [^`]*)`", (ROOT / "docs/clients.md").read_text())
+    for name, end in [("dump", status), ("upload", 0)]:
+        (tmp_path / name).write_text(f"#!/bin/sh\nstile holder db >/dev/null && touch {name}-was-locked\nexit {end}\n")
+        (tmp_path / name).chmod(0o755)
+    path = f"{Path(find_stiled()).parent}:{ENVIRONMENT['PATH']}"
+    environment = ENVIRONMENT | {"STILE_ADDRS": shared_node.addresses, "PATH": path, "SHELL": "/bin/sh"}
+    assert subprocess.call(cure.replace("&&", joint), shell=True, cwd=tmp_path, env=environment, timeout=60) == status
+    assert (tmp_path / "dump-was-locked").exists()
+    assert (tmp_path / "upload-was-locked").exists() == (status == 0 or joint == "|")
 
 
 class Routed(Exception):
