@@ -6,12 +6,12 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.util.stream.Stream;
 
-/** A self-signed certificate for 127.0.0.1 and its key, as PEM files. */
+/** A self-signed certificate for 127.0.0.1 and node.test, and its key, as PEM files. */
 public record TestCertificate(Path certificate, Path key) {
   public static TestCertificate create(Path directory) throws IOException, InterruptedException {
     String command =
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node"
-            + " -addext subjectAltName=IP:127.0.0.1 -out cert.pem -keyout key.pem";
+            + " -addext subjectAltName=IP:127.0.0.1,DNS:node.test -out cert.pem -keyout key.pem";
     Process openssl = new ProcessBuilder(command.split(" ")).directory(directory.toFile()).start();
     if (openssl.waitFor() != 0) {
       throw new IOException(new String(openssl.getErrorStream().readAllBytes(), UTF_8));

@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
+import java.util.WeakHashMap;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
@@ -37,7 +38,9 @@ public final class Dialer {
   /** The latest run of each step that dials share, by its description. */
   private final Map<String, Future<?>> steps = new ConcurrentHashMap<>();
 
-  private final Map<Address, InetAddress> lastConnected = new ConcurrentHashMap<>();
+  /** The keys are weak, because an address from a redirect is removed: SPEC.md 13.8. */
+  private final Map<Address, InetAddress> lastConnected =
+      Collections.synchronizedMap(new WeakHashMap<>());
 
   /** The secret is supplied as its bytes. */
   public Dialer(@Nullable Supplier<String> secret, @Nullable Supplier<SSLContext> tls) {
@@ -62,8 +65,9 @@ public final class Dialer {
   }
 
   @SuppressWarnings("unchecked") // Each description has one type.
-  private <T> T share(String what, Callable<T> step, ExecutorService workers)
+  <T> T share(String what, Callable<T> step, ExecutorService workers)
       throws IOException, ExecutionException, InterruptedException {
+    steps.values().removeIf(Future::isDone); // Redirects can name ever new hosts.
     Future<?> run =
         steps.compute(
             what, (key, last) -> last == null || last.isDone() ? workers.submit(step) : last);
