@@ -1,5 +1,5 @@
-//! All but the layers, the vectors and the lifelines run the whole client without sockets. They use
-//! Tokio's paused clock, unless they need a second thread.
+//! All but the layers, the vectors, the lifelines and the final dot run the whole client without
+//! sockets. They use Tokio's paused clock, unless they need a second thread.
 
 mod batches;
 mod blocked;
@@ -14,6 +14,7 @@ mod environment;
 mod events;
 mod failover;
 mod faults;
+mod final_dot;
 mod inbox;
 mod layers;
 mod leases;
