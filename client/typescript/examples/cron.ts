@@ -9,7 +9,9 @@ import { connect, type Lock } from "stile-lock";
 const [, , address = "127.0.0.1:5625", replica = "a"] = process.argv;
 await using locks = connect(address); // closes the client after the work
 const stop = new AbortController();
-process.once("SIGTERM", () => stop.abort()); // ends lead(), which releases the lock, so the next replica takes over at once
+// A signal ends lead(), which releases the lock, so the next replica takes over at once.
+process.on("SIGTERM", () => stop.abort());
+process.on("SIGINT", () => stop.abort());
 
 async function makeReports(lock: Lock): Promise<void> {
 	for (;;) {

@@ -61,8 +61,8 @@ describe("the examples", { concurrency: true }, () => {
 		});
 	});
 
-	test("when the replica that runs the job ends, the next one takes over", async () => {
-		await using server = await startTestServer();
+	test("when the replica that runs the job gets SIGTERM or SIGINT, the next one takes over", async () => {
+		await using server = await startTestServer({ leaseMs: 600_000 });
 		const start = (replica: string) => {
 			const program = fileURLToPath(new URL("../examples/cron.js", import.meta.url));
 			const child = spawn(process.execPath, [program, server.address, replica], {
@@ -78,8 +78,10 @@ describe("the examples", { concurrency: true }, () => {
 		first.child.kill("SIGTERM");
 		assert.deepEqual(await once(first.child, "exit"), [0, null]);
 		assert.match(String(await second.said), /^b makes the report/);
-		second.child.kill("SIGTERM");
-		await once(second.child, "exit");
+		second.child.kill("SIGINT");
+		assert.deepEqual(await once(second.child, "exit"), [0, null]);
+		await using rival = connect(server.address, { connectTimeoutMs: 30_000 });
+		await rival.lock("cron/report", () => {}, { waitMs: 30_000 });
 	});
 
 	test("the replica that runs the job stops in an outage, and says why", async (t) => {

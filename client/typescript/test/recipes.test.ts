@@ -107,4 +107,37 @@ describe("on a bad day", { concurrency: true }, () => {
 			await assert.rejects(start("100ms"), { code: 1, stdout: "", stderr: /NoConnectionError|unserved: true/ });
 		});
 	}
+
+	for (const signal of ["SIGTERM", "SIGINT"] as const) {
+		test(`at ${signal}, the recipe "shutdown" ends its wait or its batch, and then frees its key`, async (t) => {
+			await using server = await startRealServer({ flags: ["--default-lease=10m"] });
+			await using rival = connect(server.addresses, { connectTimeoutMs: 30_000, retryForMs: 60_000 });
+			const start = () => {
+				const env = { STILE_ADDRS: server.addresses.join(), STILE_RETRY_FOR: "60s" };
+				const options = { env, timeout: 60_000, killSignal: "SIGKILL" } as const;
+				const run = promisify(execFile)(process.execPath, [`${folder}shutdown.js`], options);
+				t.after(() => void run.child.kill("SIGKILL"));
+				return run;
+			};
+			const working = start();
+			await Promise.race([once(working.child.stdout as Readable, "data"), working]);
+
+			const waiting = start();
+			while (!(await rival.holder("import"))?.waiting) {
+				await Promise.race([sleep(20), waiting]);
+			}
+			waiting.child.kill(signal);
+			assert.deepEqual(await waiting, { stdout: "", stderr: "" });
+
+			// Under `npm start`, Ctrl+C arrives twice. On a slow machine, the pause can only miss a fault.
+			for (let i = 0; i < 2; i++) {
+				working.child.kill(signal);
+				await Promise.race([sleep(100), working]);
+				assert.equal(await server.isHeld("import"), true);
+			}
+			working.child.stdin?.end();
+			assert.deepEqual(await working, { stdout: "working\n", stderr: "" });
+			assert.equal(await server.isHeld("import"), false);
+		});
+	}
 });

@@ -85,7 +85,9 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     assert_eq!(outputs.concat().lines().count(), 10, "{outputs:?}");
 
     thread::scope(|scope| {
-        scope.spawn(|| check_work_that_outlasts_its_lease(&target.join("debug/shutdown")));
+        for signal in ["TERM", "INT"] {
+            scope.spawn(move || check_signal(&target.join("debug/shutdown"), signal));
+        }
         scope.spawn(|| check_bad_days(&target.join("debug/shutdown"), "import"));
         scope.spawn(|| check_bad_days(&target.join("debug/report"), "report"));
         scope.spawn(|| check_unrecorded_job(&target.join("debug/report")));
@@ -132,7 +134,11 @@ impl Worker {
     }
 
     fn terminate(&self) {
-        run(Command::new("sh").args(["-c", &format!("kill -TERM {}", self.0.id())]));
+        self.signal("TERM");
+    }
+
+    fn signal(&self, name: &str) {
+        run(Command::new("sh").args(["-c", &format!("kill -{name} {}", self.0.id())]));
     }
 }
 
@@ -173,18 +179,26 @@ fn check_shutdown(program: &Path, args: &str) {
     }
 }
 
-/// The batch goes on until the end of its input, so the program must go on renewing its lock.
-fn check_work_that_outlasts_its_lease(program: &Path) {
+/// The batch goes on until the end of its input, so the program must go on renewing its lock after
+/// the signal. A second program gets the signal while it waits for the key.
+fn check_signal(program: &Path, signal: &str) {
     let node = Node::start_in(Dir::new(), "--default-lease=2s");
     fs::write(node.dir.0.join("import-next-batch.sh"), "echo working; cat").unwrap();
     let (mut worker, rival) = (Worker::start(&node, program, ""), node.client());
     let mut lines = BufReader::new(worker.0.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), "working");
-    worker.terminate();
+    let waiting = Worker::start(&node, program, "");
+    wait_until(|| rival.holder("import").unwrap().unwrap().waiting() > Some(0));
+    waiting.signal(signal);
+    assert_eq!(waiting.finish(""), (Some(0), String::new(), String::new()), "{signal}");
+
+    worker.signal(signal);
     let refusal = rival.acquire("import").wait(Duration::from_millis(2500)).lock().unwrap_err();
     assert_eq!(refusal.kind(), ErrorKind::NotGranted);
+    worker.signal(signal); // A second signal changes nothing.
     drop(worker.0.stdin.take());
-    assert!(worker.0.wait().unwrap().success());
+    assert!(worker.0.wait().unwrap().success(), "{signal}");
+    assert_eq!(lines.count(), 0, "a batch began after SIG{signal}");
     assert!(!node.server.is_held("import").unwrap());
 }
 

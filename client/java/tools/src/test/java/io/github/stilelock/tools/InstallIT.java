@@ -23,6 +23,8 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** Uses the built jar as a new user does. */
 @Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -83,15 +85,18 @@ class InstallIT {
 
   @Test
   void leaderExampleHandsOverWhenItIsStopped() throws Exception {
-    String[] example = {
-      JAVA, QUICK_START, "-cp", JAR.toString(), ROOT + "/examples/Leader.java", node.addresses()
-    };
-    Process first = start(example);
+    node.close();
+    node = new TestServer("--default-lease=1h");
+    var example = List.of("-cp", JAR.toString(), ROOT + "/examples/Leader.java", node.addresses());
+    Process first = startJava(example);
     long term = awaitTerm(first);
-    Process second = start(example);
-    first.destroy();
+    Process second = startJava(example);
+    signal(first, "TERM");
     first.waitFor();
     assertThat(awaitTerm(second)).isGreaterThan(term);
+    signal(second, "INT");
+    second.waitFor();
+    assertThat(node.isHeld("scheduler")).isFalse();
   }
 
   @Test
@@ -117,17 +122,20 @@ class InstallIT {
     assertThat(awaitTerm(leader)).isGreaterThan(term);
   }
 
-  @Test
-  void readmeShutdownKeepsTheLockUntilTheWorkHasStopped() throws Exception {
+  /** Both signals run the same hook, so only one case waits for longer than the lease. */
+  @ParameterizedTest
+  @CsvSource({"TERM, PT2.5S", "INT, PT0.1S"})
+  void readmeShutdownKeepsTheLockUntilTheWorkHasStopped(String signal, Duration wait)
+      throws Exception {
     node.close();
     node = new TestServer("--default-lease=" + LEASE.toSeconds() + "s");
     Process process = startWorker();
     assertThat(process.inputReader().readLine()).isEqualTo("working");
-    process.toHandle().destroy(); // Process.destroy would also close the input.
+    signal(process, signal);
     assertThat(process.inputReader().readLine()).isEqualTo("stopping");
 
     try (Stile rival = Stile.builder(node.addresses()).retryFor(Duration.ofMinutes(1)).connect()) {
-      assertThat(rival.tryAcquire("reports", LEASE.plusMillis(500))).isEmpty();
+      assertThat(rival.tryAcquire("reports", wait)).isEmpty();
     }
     process.getOutputStream().close();
     assertThat(process.inputReader().lines()).containsExactly("stopped");
@@ -234,10 +242,21 @@ class InstallIT {
   }
 
   private Process startWorker(String... options) throws IOException {
-    var command = new ArrayList<>(List.of(JAVA, QUICK_START));
-    command.addAll(List.of(options));
-    command.addAll(List.of("-cp", JAR + File.pathSeparator + workerClasses, "Worker"));
+    var arguments = new ArrayList<>(List.of(options));
+    arguments.addAll(List.of("-cp", JAR + File.pathSeparator + workerClasses, "Worker"));
+    return startJava(arguments);
+  }
+
+  /** A shell's background job ignores SIGINT, and a JVM would inherit that from the tests. */
+  private Process startJava(List<String> arguments) throws IOException {
+    var command = new ArrayList<>(List.of("perl", "-e", "$SIG{INT} = 'DEFAULT'; exec @ARGV"));
+    command.addAll(List.of(JAVA, QUICK_START));
+    command.addAll(arguments);
     return start(command.toArray(String[]::new));
+  }
+
+  private void signal(Process process, String name) throws Exception {
+    run("sh", "-c", "kill -" + name + " " + process.pid());
   }
 
   /** Makes the worker's work fail at its end. */
