@@ -112,6 +112,9 @@ class Conn:
         self.address = endpoint.address
         self.live = False  # the hello was answered
         self.dead = False
+        self.opened_at = now
+        self.astray_until = -NEVER  # until then it is taken to lead to another node than its address means
+        self.node = b""  # the address that the server gives as its own, if it has the profile hello
         self.profiles: frozenset[bytes] = frozenset()
         self.keeps = self.resumes = False
         self.out = bytearray()
@@ -358,6 +361,7 @@ class Hello(Owner):
         if answer.op == b"H":
             conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
             conn.profiles = frozenset(answer.profiles)
+            conn.node = answer.address
         if conn.live:
             conn.machine.wake(now)
             return

@@ -141,6 +141,12 @@ class Machine(Effects):
         if self.hook:
             self.callbacks.append(functools.partial(self.hook.reconnected, address.text, outage))
 
+    def moved(self, endpoint: Endpoint, now: float) -> None:
+        """The endpoint is back at another IP address, so its lifeline may lead to another node."""
+        if self.lifelines:
+            self.lifelines.drop(endpoint.address)
+            self.lifelines.use(endpoint.address, endpoint.listed, now)
+
     def dial_ended(self, now: float) -> None:
         if all(e.tried for e in self.pool.endpoints):
             self.get_ready(now)

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Iterable, Iterator
 
 from .address import Address
+from .astray import Astray
 from .conn import SECRET_REFUSED, Conn
 from .endpoint import CONNECTED, Endpoint, EndpointHost
 from .further import Annex
@@ -26,6 +27,7 @@ class Pool:
         if len(listed) == 1:
             listed *= 2  # so that a call has somewhere to go when one connection ends
         self.endpoints = [Endpoint(machine, a, True, now) for a in listed]
+        self.astray = Astray(machine.timers, self.endpoints, self._further)
         for endpoint in self.endpoints:
             endpoint.start(now)
 
@@ -78,6 +80,10 @@ class Pool:
             annex = self._annexes[conn.address] = Annex(self._machine, home)
         return annex
 
+    def _further(self) -> Iterator[Conn]:
+        for annex in self._annexes.values():
+            yield from annex.conns
+
     # Redirects
 
     def follow(self, conn: Conn, text: bytes, now: float) -> Endpoint | None:
@@ -86,6 +92,7 @@ class Pool:
             if endpoint.address == conn.address:
                 endpoint.spare = True
                 endpoint.schedule_removal(now)
+        self.astray.mark(conn, text, now)
         redirect = Redirect(conn.address.text, text.decode("utf-8", "backslashreplace"), conn.secure)
         try:
             address = target_of(conn, text)
@@ -154,6 +161,7 @@ class Turns:
         conn = next((c for c in conns if c.address not in self._failed), None)
         if conn is None:
             self._failed = _NONE_FAILED
+            self._pool.astray.asked_in_vain(now)
             for endpoint in self._pool.endpoints:
                 if endpoint.conn is None:
                     endpoint.demand(now)

@@ -213,6 +213,7 @@ class Routed(Call):
         connection, the call fails when all dials have ended. A call that has waited goes on if a dial succeeded.
         """
         machine = self.machine
+        machine.pool.astray.asked_in_vain(now)
         connected, dialling, reached = [], False, False
         for endpoint in machine.pool.endpoints:
             if endpoint.conn and endpoint.conn.live:
