@@ -97,6 +97,9 @@ export class World {
 	readonly servers: Server[] = [];
 	readonly received: Received[] = [];
 	readonly logs: string[] = [];
+	readonly dialled: string[] = [];
+	/** The other server to which the lookup of an address leads. */
+	leadsTo: Record<string, string> | undefined;
 	readonly machine: Machine;
 	private readonly events: { at: number; run: () => void }[] = [];
 	private readonly lines = new Map<Conn, Lines>();
@@ -222,8 +225,15 @@ export class World {
 				conns.splice(0, conns.length, ...conns.filter((other) => other !== conn));
 			}
 		}
-		for (const { endpoint, attempt } of machine.dials.splice(0)) {
-			const server = this.servers.find(({ address }) => address === endpoint.address.text);
+		for (const { endpoint, attempt, target } of machine.dials.splice(0)) {
+			const { text } = endpoint.address;
+			if (this.leadsTo && !target) {
+				const ip = this.leadsTo[text] ?? text;
+				this.dialled.push(text);
+				this.later(() => endpoint.prepared(attempt, [{ ip, secret: "" }], this.now), 0);
+				continue;
+			}
+			const server = this.servers.find(({ address }) => address === (target?.ip ?? text));
 			if (server?.dials !== "vanished") {
 				this.later(() => {
 					if (server?.dials !== "accepts") {

@@ -22,6 +22,7 @@
  * - pool.ts: all endpoints, and the rotation (13.1, 13.4, 13.5)
  * - endpoint.ts: one address, its dial, and when it is dialled again (13.2)
  * - redirect.ts: which redirects are followed (13.8, 13.9)
+ * - astray.ts: connections whose address has come to mean another node (13.9)
  * - further.ts: further connections to an address whose own is full (13.16)
  * - conn.ts: one connection (13.13), with its pending requests (3.2), hello (13.20), silence (13.3) and backlog (13.16)
  * - lifeline.ts: when lifelines are dialled, pinged and given up (13.29)
@@ -141,7 +142,7 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	/** No handshake and no request can progress while the event loop is blocked, so that time is not held against the server. */
 	wasBlocked(now: number): void {
 		this.unblockedAt = now;
-		for (const endpoint of [this.pool, ...this.pool.furthers.values()].flatMap(({ endpoints }) => endpoints)) {
+		for (const endpoint of this.pool.withFurther()) {
 			endpoint.extendDial(now);
 		}
 		if (!this.ready) {

@@ -1,6 +1,7 @@
 /** The client's addresses, and their rotation (SPEC.md 13.1, 13.4, 13.5). */
 
 import type { Address } from "./address.js";
+import { Astray } from "./astray.js";
 import { type Conn, MAX_WAITING, type Request } from "./conn.js";
 import { Endpoint, type EndpointHost } from "./endpoint.js";
 import { Further } from "./further.js";
@@ -9,6 +10,7 @@ import { Redirects } from "./redirect.js";
 export class Pool {
 	readonly endpoints: Endpoint[] = [];
 	readonly furthers = new Map<string, Further>(); // by the id of the address
+	readonly astray: Astray;
 	readonly redirects: Redirects;
 	private cursor = 0;
 
@@ -18,7 +20,8 @@ export class Pool {
 		onlyListed: boolean,
 		now: number,
 	) {
-		this.redirects = new Redirects(machine, this.endpoints, onlyListed, (address) => this.add(address, false));
+		this.astray = new Astray(machine.timers, () => this.withFurther());
+		this.redirects = new Redirects(machine, this.endpoints, this.astray, onlyListed, (address) => this.add(address, false));
 		const listed = [...new Map(addresses.map((address) => [address.id, address])).values()];
 		if (listed.length === 1) {
 			listed.push(...listed); // so that a call has somewhere to go when one connection ends
@@ -35,6 +38,11 @@ export class Pool {
 		const endpoint = new Endpoint(this.machine, address, listed, (endpoint, now) => this.remove(endpoint, now));
 		this.endpoints.push(endpoint);
 		return endpoint;
+	}
+
+	/** All endpoints, those of further connections too. */
+	withFurther(): Endpoint[] {
+		return [this, ...this.furthers.values()].flatMap(({ endpoints }) => endpoints);
 	}
 
 	/** The usable connections from the cursor on, spares last. */
@@ -205,6 +213,7 @@ export class Turns {
 		if (untried) {
 			return untried;
 		}
+		this.pool.astray.askedInVain(now);
 		this.pool.demandAll(now);
 		this.failed = new Set([...(this.failed ?? [])].filter(({ dead }) => !dead));
 		return [...this.failed].find((conn) => conn.isUsable && suits(conn));

@@ -1,5 +1,6 @@
 /** Which redirects are followed (SPEC.md 13.8, 13.9). */
 import { Address } from "./address.js";
+import type { Astray } from "./astray.js";
 import type { Conn } from "./conn.js";
 import type { Endpoint, EndpointHost } from "./endpoint.js";
 import * as wire from "./wire.js";
@@ -15,6 +16,7 @@ export class Redirects {
 	constructor(
 		private readonly machine: EndpointHost,
 		private readonly endpoints: readonly Endpoint[],
+		private readonly astray: Astray,
 		private readonly onlyListed: boolean,
 		private readonly addUnlisted: (address: Address) => Endpoint,
 	) {}
@@ -28,6 +30,7 @@ export class Redirects {
 			endpoint.spare = true;
 			endpoint.scheduleRemoval(now);
 		}
+		this.astray.mark(conn, bytes, now);
 		const [sender] = senders;
 		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
 		this.redirect = { sender: conn.endpoint.address.text, to: bytes, found };

@@ -139,6 +139,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	 */
 	protected retryOrFail(now: number): void {
 		const { machine } = this;
+		machine.pool.astray.askedInVain(now);
 		let isConnected = false;
 		let isDialling = false;
 		let wasReached = false; // a dial of this round succeeded, but its connection is lost

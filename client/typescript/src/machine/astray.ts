@@ -1,0 +1,64 @@
+/** Connections whose address has come to mean another node, as after a stale lookup (SPEC.md 13.9). */
+import { Address } from "./address.js";
+import type { Conn } from "./conn.js";
+import { type Endpoint, RECONNECT_EVERY } from "./endpoint.js";
+import { Timer, type Timers } from "./timers.js";
+
+const ASTRAY_FOR = 3000; // how long the evidence of one redirect counts
+const ASTRAY = "reset, because the address has led to another node";
+
+/** Redirects to such an address lead to the wrong node until the client dials it again. */
+export class Astray {
+	/** The redial has a timer, because a reset moves other calls on, and these must come after the one that asked. */
+	private readonly redial: Timer;
+
+	/** `endpoints` lists the further ones too. */
+	constructor(
+		timers: Timers,
+		private readonly endpoints: () => readonly Endpoint[],
+	) {
+		this.redial = new Timer(timers, (now) => this.onRedial(now));
+	}
+
+	/** Marks the connections to a redirect's address that don't lead to the node which it names. */
+	mark(sender: Conn, to: string, now: number): void {
+		const id = idOf(to);
+		for (const { address, conn } of this.endpoints()) {
+			if (!conn?.live || address.id !== id || now < conn.openedAt + RECONNECT_EVERY) {
+				continue;
+			}
+			const isAnotherNode = conn.node !== "" && conn.node !== to;
+			if (conn === sender || isAnotherNode) {
+				conn.astrayUntil = now + ASTRAY_FOR;
+			}
+		}
+	}
+
+	/** Notes that no live connection has served a call. */
+	askedInVain(now: number): void {
+		if (this.endpoints().some(({ conn }) => isAstray(conn, now))) {
+			this.redial.set(now);
+		}
+	}
+
+	private onRedial(now: number): void {
+		for (const endpoint of this.endpoints().filter(({ conn }) => isAstray(conn, now))) {
+			endpoint.conn?.fail(ASTRAY, now);
+			if (!endpoint.isFurther) {
+				endpoint.demand(now);
+			}
+		}
+	}
+}
+
+function isAstray(conn: Conn | undefined, now: number): boolean {
+	return conn?.live === true && now < conn.astrayUntil;
+}
+
+function idOf(bytes: string): string | undefined {
+	try {
+		return Address.parse(Buffer.from(bytes, "latin1").toString()).id;
+	} catch {
+		return undefined;
+	}
+}
