@@ -44,6 +44,14 @@ public final class Conn {
   /** Null until the name is looked up. */
   public @Nullable Target target;
 
+  /** The address that the server gives as its own, if it has the profile "hello". */
+  @Nullable Address node;
+
+  /** Until then the connection is taken to lead to another node than its address means. */
+  long astrayUntil = Long.MIN_VALUE;
+
+  long openedAt;
+
   private final Machine machine;
   private final LineReader input = new LineReader();
   private final StringBuilder output = new StringBuilder();
@@ -132,6 +140,7 @@ public final class Conn {
   /** The dial succeeded. */
   public void established(Address peer, String secret, long now) {
     this.peer = peer;
+    openedAt = now;
     state = State.GREETING;
     hello = Wire.hello(machine.settings.name(), secret);
     greet(now);
@@ -164,6 +173,7 @@ public final class Conn {
 
   private void greeted(Pending request, Answer answer, long now) {
     if (answer.op() == 'H') {
+      node = Address.fromWire(answer.value());
       profiles = List.of(answer.text().split(","));
     } else if (!answer.isError("unknown-op")) {
       fail(HELLO_REFUSED + answer.explanation(), now);

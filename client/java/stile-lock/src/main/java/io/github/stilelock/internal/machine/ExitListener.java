@@ -8,7 +8,7 @@ public interface ExitListener {
   /** A server is back, or an address is used for the first time. */
   default void reached(Node node, long now) {}
 
-  /** The client no longer uses a redirect's address. */
+  /** The client no longer uses a redirect's address, or an address has moved. */
   default void retired(Node node) {}
 
   /** A grant must outlive the process, which may exit straight after this call. */

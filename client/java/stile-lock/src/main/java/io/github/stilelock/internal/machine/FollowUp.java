@@ -65,6 +65,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
       }
     }
     if (best != null && lastTurn(best.endpoint) > 0) {
+      machine.pool.astray.askedInVain(now);
       for (Endpoint endpoint : machine.pool.endpoints) {
         if (lastTurn(endpoint) == 0) {
           endpoint.demand(now);

@@ -17,6 +17,7 @@ public final class Pool {
   /** Whether a TLS handshake has succeeded, so that the JVM has loaded the code for the next. */
   boolean hasShakenHands;
 
+  final Astray astray;
   final Redirect redirect;
   private int cursor;
 
@@ -30,6 +31,7 @@ public final class Pool {
       }
     }
     endpoints.forEach(endpoint -> endpoint.connect(now));
+    astray = new Astray(machine.timers, endpoints);
     redirect = new Redirect(machine, endpoints);
   }
 

@@ -31,6 +31,7 @@ final class Redirect {
   @Nullable Endpoint follow(Conn from, Answer redirect, long now) {
     from.endpoint.demote(now);
     Address address = requireNonNull(Address.fromWire(redirect.value()));
+    machine.pool.astray.mark(from, address, now);
     Endpoint target = find(address);
     String objection = objection(from, address, target != null);
     lastRedirect = new Received(from.endpoint.address, address, objection);

@@ -190,6 +190,7 @@ final class Route {
 
   /** Every live connection was asked in vain. */
   private void roundFailed(long now) {
+    machine.pool.astray.askedInVain(now);
     Conn incapable = null;
     boolean capable = false;
     boolean dialling = false;

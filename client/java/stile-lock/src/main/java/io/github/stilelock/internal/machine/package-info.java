@@ -37,6 +37,7 @@
  *       13.16)
  *   <li>{@code Target}: the IP addresses and the credentials for a dial (13.2)
  *   <li>{@code Redirect}: which redirects are followed (13.8, 13.9)
+ *   <li>{@code Astray}: connections whose address has come to mean another node (13.9)
  *   <li>{@code Further}: further connections to an address (13.16). {@code Route} decides when a
  *       call needs one.
  *   <li>{@code Conn}: one connection, with its hello (13.20), its silence (13.3), its backlog

@@ -27,6 +27,12 @@ final class World {
   private record Event(long at, long order, Runnable action) {}
 
   final List<Server> servers = new ArrayList<>();
+  final List<Address> dialled = new ArrayList<>();
+
+  /** The other server to which the lookup of an address leads. */
+  final Map<Address, Server> leadsTo = new HashMap<>();
+
+  private final Map<Conn, Server> reached = new HashMap<>();
   final Machine machine;
   long now;
   long latencyMillis = 1;
@@ -146,6 +152,7 @@ final class World {
       later(at, () -> serverOf(connection).accept(connection));
       return;
     }
+    dialled.add(connection.endpoint.address);
     var target = new Target(IntStream.rangeClosed(1, ips).mapToObj(World::ip).toList(), "", null);
     later(lookupMillis, () -> connection.endpoint.connect(connection, target, now));
   }
@@ -172,10 +179,13 @@ final class World {
   }
 
   Server serverOf(Conn connection) {
-    return servers.stream()
-        .filter(server -> server.address.equals(connection.endpoint.address))
-        .findAny()
-        .orElseThrow();
+    return reached.computeIfAbsent(connection, first -> lookUp(first.endpoint.address));
+  }
+
+  private Server lookUp(Address address) {
+    Server named =
+        servers.stream().filter(server -> server.address.equals(address)).findAny().orElseThrow();
+    return leadsTo.getOrDefault(address, named);
   }
 
   /** Grants and confirms everything, unless a test scripts an op. */
