@@ -74,6 +74,11 @@ impl Request {
 pub(super) struct Conn {
     pub id: ConnId,
     pub peer: Address,
+    /// The address that the server gives as its own, if it has the profile `hello`.
+    pub node: Option<Address>,
+    pub opened_at: Time,
+    /// Until then the connection is taken to lead to another node than its address means.
+    pub astray_until: Time,
     /// The server has answered the hello.
     pub live: bool,
     pub silent: bool,
@@ -107,6 +112,9 @@ impl Conn {
         let mut conn = Self {
             id,
             peer,
+            node: None,
+            opened_at: now,
+            astray_until: Time::ZERO,
             live: false,
             silent: false,
             profiles: Profiles::default(),

@@ -27,7 +27,7 @@ pub(crate) enum Effect {
         address: Address,
         listed: bool,
     },
-    /// The client no longer uses a redirect's address.
+    /// The client no longer uses a redirect's address, or an address has moved.
     Retired(Address),
     /// A resumed lock that the closing has detached must outlive the process (SPEC.md 13.29).
     Untie {

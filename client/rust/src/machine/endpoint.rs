@@ -13,7 +13,7 @@ use super::timers::backoff;
 use super::{Effect, Event, Machine, NEVER, Owner, Time};
 
 /// The time between two dials in the background (SPEC.md 13.2).
-const RECONNECT_EVERY: Duration = Duration::from_secs(3);
+pub(super) const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 /// The least time for a dial that no call waits for (SPEC.md 13.2).
 pub(crate) const BACKGROUND_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETIRE_AFTER: Duration = Duration::from_secs(30);

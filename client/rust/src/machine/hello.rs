@@ -11,8 +11,11 @@ use crate::EventKind;
 impl Machine {
     pub(super) fn welcomed(&mut self, id: ConnId, reply: &Reply<'_>) -> Result<(), String> {
         let conn = self.pool.open(id);
+        if let Reply::Welcome(node, _) = reply {
+            conn.node = Some(node.clone());
+        }
         conn.profiles = match reply {
-            Reply::Welcome(profiles) => *profiles,
+            Reply::Welcome(_, profiles) => *profiles,
             _ if conn.live => conn.profiles, // The earlier hello stays in force (SPEC.md 10.4).
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => Profiles::default(),
             Reply::Refused(refusal) => {
@@ -32,6 +35,7 @@ impl Machine {
         let successes = self.pool.successes;
         let endpoint = self.pool.endpoint(id).expect("an open connection has an endpoint");
         let (was_down, lost_at) = (endpoint.failed_dials > 0, endpoint.lost_at.take());
+        let former_peer = endpoint.last_peer;
         endpoint.connected();
         endpoint.last_success = successes;
         if endpoint.further {
@@ -39,6 +43,10 @@ impl Machine {
         }
         if self.settings.is_tied && (was_down || lost_at.is_some() || !endpoint.listed) {
             let (address, listed) = (endpoint.address.clone(), endpoint.listed);
+            if former_peer.is_some() && former_peer != endpoint.last_peer {
+                // Its lifeline may lead to another node now.
+                self.effects.push(Effect::Retired(address.clone()));
+            }
             self.effects.push(Effect::Reached { address, listed });
         }
         if let Some(lost_at) = lost_at.filter(|_| self.settings.has_hook) {

@@ -7,7 +7,7 @@ use super::conn::{Conn, ConnId};
 use super::endpoint::Endpoint;
 use super::redirect::Redirect;
 use super::wire::Profiles;
-use super::{Settings, Time};
+use super::{NEVER, Settings, Time};
 use crate::error::Result;
 
 const FORWARD_ADVICE: &str =
@@ -38,6 +38,8 @@ pub(super) struct Pool {
     pub successes: u64,
     cursor: usize,
     pub last_redirect: Option<Redirect>,
+    /// When the connections that are astray are reset.
+    pub redial_at: Time,
     pub only_listed: bool,
     pub connect_timeout: Time,
 }
@@ -61,6 +63,7 @@ impl Pool {
             successes: 0,
             cursor: 0,
             last_redirect: None,
+            redial_at: NEVER,
             only_listed,
             connect_timeout,
         }
@@ -137,6 +140,7 @@ impl Pool {
             }
             None if !route.asked.is_empty() => {
                 route.asked.clear();
+                self.asked_in_vain(now);
                 self.demand_all(now);
                 self.pick(origin, route, supports, now)
             }

@@ -34,6 +34,7 @@ impl Machine {
 impl Pool {
     /// Makes the sender of a redirect a spare and dials the target, or says why it does not.
     pub fn follow(&mut self, from: ConnId, to: &Address, now: Time) -> Result<(), &'static str> {
+        self.mark_astray(from, to, now);
         let result = self.try_follow(from, to, now);
         let sender = self.endpoint(from).map(|endpoint| endpoint.address.clone());
         self.last_redirect =

@@ -43,13 +43,14 @@ impl Timers {
 impl Machine {
     /// Returns when [`tick`](Self::tick) has work to do.
     pub fn next_deadline(&self) -> Time {
-        let endpoints = self.pool.endpoints.iter().map(Endpoint::due);
+        let endpoints = self.pool.endpoints.iter().map(Endpoint::due).chain([self.pool.redial_at]);
         let logs = self.long_waits.due.min(self.warnings.due());
         endpoints.fold(self.timers.next().min(self.grace_ends()).min(logs), Time::min)
     }
 
     /// Runs the timers that are due.
     pub fn tick(&mut self) {
+        self.redial_astray();
         for index in 0..self.pool.endpoints.len() {
             self.check_endpoint(index);
         }

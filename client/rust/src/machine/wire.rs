@@ -286,7 +286,8 @@ pub(crate) enum Reply<'a> {
         token: u64,
     },
     Pong,
-    Welcome(Profiles),
+    /// The address is the node's own.
+    Welcome(Address, Profiles),
     Moved(Address),
     Refused(Refusal<'a>),
 }
@@ -330,8 +331,8 @@ impl<'a> Answer<'a> {
             b'P' => Reply::Pong,
             b'M' => Reply::Moved(Address::parse(next()?)?),
             b'H' if key == b"1" => {
-                Address::parse(next()?)?;
-                Reply::Welcome(Profiles::parse(next()?)?)
+                let node = Address::parse(next()?)?;
+                Reply::Welcome(node, Profiles::parse(next()?)?)
             }
             _ => return None,
         };

@@ -71,7 +71,7 @@ impl Drop for Node {
     }
 }
 
-async fn answer(listener: &TcpListener, verdict: &str) -> (BufReader<TcpStream>, String) {
+pub async fn answer(listener: &TcpListener, verdict: &str) -> (BufReader<TcpStream>, String) {
     let (stream, _) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
     let mut stream = BufReader::new(stream);
     assert_eq!(read(&mut stream).await.unwrap(), "H 1 test\n");
@@ -83,7 +83,7 @@ async fn answer(listener: &TcpListener, verdict: &str) -> (BufReader<TcpStream>,
     (stream, fields[2].into())
 }
 
-async fn read(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
+pub async fn read(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
     let mut line = String::new();
     timeout(PATIENCE, stream.read_line(&mut line)).await.unwrap()?;
     Ok(line)

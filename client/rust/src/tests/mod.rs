@@ -1,6 +1,7 @@
 //! All but the layers, the vectors, the lifelines and the final dot run the whole client without
 //! sockets. They use Tokio's paused clock, unless they need a second thread.
 
+mod astray;
 mod batches;
 mod blocked;
 mod broken;

@@ -80,7 +80,7 @@ fn is_reply(reply: Reply<'_>, expected: &Value) -> bool {
         ("T", Reply::TimedOut(_)) | ("P", Reply::Pong) => true,
         ("R", Reply::Released { token }) => is_token(token),
         ("C", Reply::Cancelled(nonce)) => nonce.as_bytes() == bytes("nonce"),
-        ("H", Reply::Welcome(p)) => {
+        ("H", Reply::Welcome(_, p)) => {
             [p.keep, p.resume, p.share] == ["keep", "resume", "share"].map(lists)
         }
         ("M", Reply::Moved(address)) => Some(address) == Address::parse(&bytes("addr")),

@@ -261,7 +261,7 @@ impl Connection<'_> {
         match reply {
             _ if op == b'U' => return self.untie_answered(key, &reply),
             _ if op == b'P' => (self.is_pinged, self.due) = (false, Instant::now() + PING_EVERY),
-            Reply::Welcome(_) => {}
+            Reply::Welcome(..) => {}
             Reply::Lifeline { is_direct: true } => self.is_accepted = true,
             Reply::Lifeline { is_direct: false } => return Err(End::Indirect),
             Reply::Refused(refusal) => {

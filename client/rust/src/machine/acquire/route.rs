@@ -278,6 +278,7 @@ impl Acquire {
 
     /// Dials the addresses that are down, and plans the next round or fails.
     fn round_exhausted(&mut self, m: &mut Machine) {
+        m.pool.asked_in_vain(m.now);
         let mut is_dialling =
             self.needs_value() && m.pool.ask_for_value(m.now, self.unserved_since);
         for endpoint in m.pool.regular_mut() {

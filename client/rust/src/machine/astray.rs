@@ -1,0 +1,61 @@
+//! Connections whose address has come to mean another node, as after a stale lookup (SPEC.md 13.9).
+//!
+//! Redirects to such an address lead to the wrong node until the client dials it again.
+
+use std::time::Duration;
+
+use super::address::Address;
+use super::conn::ConnId;
+use super::endpoint::{Endpoint, RECONNECT_EVERY};
+use super::pool::Pool;
+use super::{Machine, NEVER, Time};
+
+/// How long the evidence of one redirect counts.
+const ASTRAY_FOR: Duration = Duration::from_secs(3);
+
+impl Endpoint {
+    fn is_astray(&self, now: Time) -> bool {
+        self.live().is_some_and(|conn| now < conn.astray_until)
+    }
+}
+
+impl Pool {
+    /// Marks the connections to a redirect's address that don't lead to the node which it names.
+    pub fn mark_astray(&mut self, sender: ConnId, to: &Address, now: Time) {
+        let named = self.endpoints.iter_mut().filter(|endpoint| endpoint.address == *to);
+        for conn in named.filter_map(|endpoint| endpoint.conn.as_mut()) {
+            let is_old = now >= conn.opened_at + RECONNECT_EVERY;
+            let is_another_node = conn.node.as_ref().is_some_and(|node| node != to);
+            if is_old && (conn.id == sender || is_another_node) {
+                conn.astray_until = now + ASTRAY_FOR;
+            }
+        }
+    }
+
+    /// Notes that no live connection has served a call. The redial waits for the next tick, because
+    /// connections close only between steps.
+    pub fn asked_in_vain(&mut self, now: Time) {
+        if self.endpoints.iter().any(|endpoint| endpoint.is_astray(now)) {
+            self.redial_at = now;
+        }
+    }
+}
+
+impl Machine {
+    pub(super) fn redial_astray(&mut self) {
+        let now = self.now;
+        if now < self.pool.redial_at {
+            return;
+        }
+        self.pool.redial_at = NEVER;
+        for index in 0..self.pool.endpoints.len() {
+            let endpoint = &self.pool.endpoints[index];
+            let Some(id) = endpoint.id().filter(|_| endpoint.is_astray(now)) else { continue };
+            self.disconnected(id, "reset, because the address has led to another node");
+            let endpoint = &mut self.pool.endpoints[index];
+            if !endpoint.further {
+                endpoint.demand(now);
+            }
+        }
+    }
+}
