@@ -23,7 +23,8 @@ type cluster struct {
 
 type node struct {
 	addr    string
-	isDown  bool // it refuses dials
+	isDown  bool  // it refuses dials
+	leadsTo *node // the other node to which a lookup of its name leads
 	process standstill
 }
 
@@ -61,6 +62,11 @@ func newCluster(w *world) *cluster {
 }
 
 func (c *cluster) nodeAt(addr string) *node { return c.nodes[addr[1]-'0'] }
+
+func (c *cluster) lookUp(addr string) string {
+	n := c.nodeAt(addr)
+	return cmp.Or(n.leadsTo, n).addr
+}
 
 func (c *cluster) entry(key string) *entry {
 	if c.keys[key] == nil {

@@ -36,6 +36,8 @@ type Conn struct {
 	// provenSince is when the latest request was sent that has been answered. All that the server does
 	// after reading that request happens later.
 	provenSince Time
+	openedAt    Time
+	astrayUntil Time // until then it is taken to lead to another node than its address means
 
 	// isAdmitted: an acquire or a W was answered, so the connection is within the server's limits.
 	isAdmitted bool

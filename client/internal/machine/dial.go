@@ -112,6 +112,7 @@ func (n *Conn) Opened(peer string, isSecure bool) bool {
 	}
 	n.state = connGreeting
 	n.isSecure = isSecure
+	n.openedAt = n.m.now
 	n.peer, _ = ParseAddress(peer) // the zero Address is the same as no other, and no loopback address
 	n.endpoint.conn = n
 	n.silence.start()

@@ -71,7 +71,7 @@ type (
 		Target   string
 		IsBack   bool
 	}
-	// Retired says that the client no longer uses a redirect's address.
+	// Retired says that the client no longer uses a redirect's address, or that an address has moved.
 	Retired struct{ Address Address }
 	// Untie says that a grant must outlive the process.
 	Untie struct {

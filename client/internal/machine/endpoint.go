@@ -134,6 +134,7 @@ func (e *endpoint) attemptFailed(err error) {
 func (e *endpoint) becameLive() {
 	m := e.m
 	e.attemptEnded()
+	hasMoved := e.hasServed && e.goodTarget != e.conn.Target()
 	e.home.goodTarget = e.conn.Target()
 	if e.isFurther() {
 		e.closeWhenIdle()
@@ -144,6 +145,9 @@ func (e *endpoint) becameLive() {
 	}
 	hadFailed := e.failures > 0
 	if !m.isClosed() { // a closed client only keeps the lifelines that it has
+		if hasMoved {
+			m.tellLifelines(Retired{e.address}) // its lifeline may lead to another node now
+		}
 		m.tellLifelines(Reached{Address: e.address, IsListed: e.isListed, Target: e.goodTarget, IsBack: hadFailed || e.hasServed})
 	}
 	e.lastErr = nil

@@ -37,6 +37,7 @@ func profilesOf(ans *answer) profiles {
 // hello is the part of a connection that learns the server's profiles. It owns the H.
 type hello struct {
 	conn       *Conn
+	node       string // the address that the server gives as its own, if it has the profile hello
 	profiles   profiles
 	askedAt    Time // when the request was sent that told them
 	answeredAt Time
@@ -57,6 +58,7 @@ func (h *hello) answered(r *request, ans *answer) {
 	n := h.conn
 	switch {
 	case ans.Op == protocol.OpHello:
+		h.node = string(ans.Addr)
 		h.profiles = profilesOf(ans)
 	case ans.isError(protocol.CodeUnknownOp):
 		// The server speaks only core.

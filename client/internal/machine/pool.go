@@ -17,6 +17,7 @@ type pool struct {
 	troubles     uint64 // how many connections were lost, fell silent or redirected
 	attempts     uint64 // how many attempts to connect have ended
 	lastRedirect redirect
+	redialTimer  timer // for the connections that are astray
 }
 
 // open dials the listed addresses. A single address gets two connections, so that a call has somewhere
@@ -45,6 +46,7 @@ func (p *pool) add(address Address, isListed bool) *endpoint {
 func (p *pool) close() {
 	all := slices.Concat(p.endpoints, p.further)
 	p.further = nil
+	p.m.timers.stop(&p.redialTimer)
 	for _, e := range all {
 		e.stop()
 	}
@@ -165,6 +167,7 @@ func (p *pool) pickInTurn(origin *Conn, failed *connSet, needs profiles) *Conn {
 	if n == nil {
 		return nil
 	}
+	p.askedInVain()
 	for _, e := range p.endpoints {
 		if e.conn == nil {
 			e.demand()

@@ -21,7 +21,8 @@ var (
 	errGone = errors.New("the caller has gone")
 )
 
-// Whatever fails, no key has two holders, no count outlasts its lease, every call ends, and no key stays held.
+// Whatever fails, no key has two holders, no count outlasts its lease, every call ends, every client recovers, and no
+// key stays held.
 func TestRandomFaults(t *testing.T) {
 	var locks, resumed, records int
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
@@ -102,7 +103,7 @@ func newPlay(t *testing.T, seed uint64) *play {
 	p.pace = p.upTo(pick(p, []time.Duration{400 * time.Millisecond, 3 * time.Second}))
 	favourite := p.roll(actKinds)
 	p.acts = append(p.taste(actKinds), actAcquire, favourite, favourite, favourite)
-	p.faults = p.taste(6)
+	p.faults = p.taste(7)
 	p.faultOdds = 3 + p.roll(100)
 	p.check = p.checkHolders
 	hunted := pick(p, []string{"A", "K", "R", "AK", "RF", "RC"})
@@ -156,7 +157,25 @@ func (p *play) perform() {
 		p.release(l)
 	}
 	p.run(10 * time.Minute)
+	p.checkEveryClientIsServed()
 	p.checkNothingIsLeft()
+}
+
+// checkEveryClientIsServed shows that no fault has left a client at the wrong node.
+func (p *play) checkEveryClientIsServed() {
+	for _, c := range p.clients {
+		if c.m.isClosed() {
+			continue
+		}
+		options := &Options{Lease: time.Second}
+		c.call(func(call *Call) { c.m.Acquire(call, c.name, options) }, func(r Result) {
+			if r.Err != nil {
+				p.fail("%s is not served after the last fault: %v", c.name, r.Err)
+			}
+			p.take(c, r.Grant, false)
+		})
+	}
+	p.run(time.Minute)
 }
 
 func (p *play) act() {
@@ -381,6 +400,14 @@ func (p *play) fault() {
 	case 4:
 		cluster.activate(nil)
 		p.after(length/2, func() { cluster.activate(n) })
+	case 5:
+		if p.isLasting {
+			return // the recovery may take longer than a cancel is repeated
+		}
+		n.leadsTo = pick(p, cluster.nodes)
+		p.note("%s leads to %s for %v", n.addr, n.leadsTo.addr, length)
+		cutNode()
+		p.after(length, func() { n.leadsTo = nil })
 	default:
 		c := pick(p, p.clients)
 		p.note("%s stands still for %v", c.name, length)

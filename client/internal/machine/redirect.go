@@ -24,6 +24,7 @@ func (p *pool) follow(n *Conn, to string) (*endpoint, error) {
 	p.troubles++
 	n.endpoint.home.isSpare = true
 	n.endpoint.home.ceases()
+	p.markAstray(n, to)
 	target, err := p.targetOf(n, to)
 	p.lastRedirect = redirect{sender: n.Address().Text, to: to, isSecure: n.isSecure, target: target, refusal: err}
 	if err != nil {

@@ -216,6 +216,7 @@ func (a *acquire) chooseAmong(spares bool) choice {
 func (a *acquire) endRound() {
 	m := a.m
 	s := &a.search
+	m.pool.askedInVain()
 	found := a.survey()
 	if found.isConnected && !found.isDialling && !found.hasProfiles {
 		a.fail(a.unsupported())

@@ -208,7 +208,7 @@ func (c *client) handle(effect Effect) {
 			e.Grant.EndWork(e.Grant.Cause())
 		}
 	case Prepare:
-		soon(func() { e.Conn.Prepared(&Plan{Targets: []string{e.Conn.Address().Text}}) })
+		soon(func() { e.Conn.Prepared(&Plan{Targets: []string{w.cluster.lookUp(e.Conn.Address().Text)}}) })
 	case Dial:
 		w.after(w.upTo(w.way), func() { c.step(func() { c.dial(e.Conn) }) })
 	case Write:
