@@ -91,7 +91,10 @@ func start(t *testing.T, name string, args ...string) *program {
 func startCommand(t *testing.T, cmd *exec.Cmd) *program {
 	t.Helper()
 	p := &program{cmd: cmd, done: make(chan error, 1)}
-	p.cmd.Stdout, p.cmd.Stderr = p, p
+	p.cmd.Stderr = p
+	if p.cmd.Stdout == nil {
+		p.cmd.Stdout = p
+	}
 	p.cmd.SysProcAttr = servers.Child(syscall.SIGKILL)
 	ok(t, p.cmd.Start())
 	go func() { p.done <- p.cmd.Wait() }()

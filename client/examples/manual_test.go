@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -151,8 +152,13 @@ func TestTheManual(t *testing.T) {
 		run(b, "stops when its node dies", block.stopsWhenItsNodeDies)
 		run(b, "reports an outage", block.reportsAnOutage)
 	}
-	run(worker, "keeps the lock after SIGTERM", block.keepsTheLockForWorkThatOutlastsItsLease)
 	run(worker, "reports a loss after SIGTERM", block.reportsALossAfterSIGTERM)
+	run(worker, "stops at a signal", func(b block, t *testing.T) {
+		var running sync.WaitGroup
+		goEachStop(t, &running, "during the work", b.keepsTheLockForWorkThatOutlastsItsLease)
+		goEachStop(t, &running, "during the wait", b.endsItsWait)
+		running.Wait()
+	})
 }
 
 func (b block) reportsFailedWork(t *testing.T) {
@@ -168,12 +174,14 @@ func (b block) reportsFailedWork(t *testing.T) {
 	}
 }
 
-func (b block) waitsForABusyKey(t *testing.T) {
+func (b block) waitsForABusyKey(t *testing.T) { b.endsItsWait(t, stop{syscall.SIGTERM, true}) }
+
+func (b block) endsItsWait(t *testing.T, how stop) {
 	node := stiletest.NewServer(t)
 	rival := occupy(t, node, b.key)
 	p, _ := b.start(t, node.Addr)
 	awaitWaiter(t, rival, b.key)
-	p.signal(syscall.SIGTERM)
+	how.send(t, p)
 	succeeded := p.wait(t)
 	handlesSignals := b.key == "import"
 	if succeeded != handlesSignals || strings.Contains(p.text(), "working") {
@@ -211,19 +219,19 @@ func (b block) reportsAnOutage(t *testing.T) {
 	p.failsWith(t, "no connection")
 }
 
-func (b block) keepsTheLockForWorkThatOutlastsItsLease(t *testing.T) {
+func (b block) keepsTheLockForWorkThatOutlastsItsLease(t *testing.T, how stop) {
 	const lease = 2 * time.Second
 	node := stiletest.NewServer(t, "--default-lease="+lease.String())
 	p, input := b.start(t, node.Addr, "STILE_RETRY_FOR=60s")
 	p.says(t, "working")
-	p.signal(syscall.SIGTERM)
+	how.send(t, p)
 	_, err := dial(t, node).Acquire(t.Context(), b.key, client.Wait(lease+time.Second/2))
 	if !errors.Is(err, client.ErrBusy) {
 		t.Errorf("while the work runs, an acquire has ended with %v", err)
 	}
 	ok(t, input.Close())
-	if !p.wait(t) {
-		t.Error("it has failed")
+	if !p.wait(t) || strings.Count(p.text(), "working") != 1 {
+		t.Error("it has failed, or has begun another step")
 	}
 	if node.Held(b.key) {
 		t.Error("the key is still held after the exit")

@@ -47,7 +47,7 @@ func main() {
 				return load(*dir, lock)
 			})
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, context.Cause(ctx)) { // the signal itself is no failure
 			log.Fatal(err)
 		}
 	}
