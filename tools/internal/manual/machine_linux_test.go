@@ -13,10 +13,17 @@ import (
 )
 
 // standIn stands for each of the reader's programs. It notes its name, and whether the key is held.
-// The variables FAILS and LOSES name the program that has a bad day.
+// The variables FAILS, LOSES and STALLS name the program that has a bad day. A program that stalls
+// ignores signals, and goes on when the test removes the file stalled. It asks twice for the holder, because
+// a late signal can end stile holder.
 const standIn = `#!/bin/sh
 name=${0##*/}
-token=$(stile holder "$KEY") || name="$name-without-the-lock"
+if [ "$name" = "${STALLS-}" ]; then
+	trap '' INT TERM
+	: >"$HOME/stalled"
+	while [ -e "$HOME/stalled" ]; do sleep 0.02; done
+fi
+token=$(stile holder "$KEY" || stile holder "$KEY") || name="$name-without-the-lock"
 echo "$name" >>"$HOME/ran"
 [ "$name" != "${LOSES-}" ] || stile release "$KEY" --token "${token%% *}"
 [ "$name" != "${FAILS-}" ] || exit 3
@@ -50,11 +57,8 @@ type outcome struct {
 	output string
 }
 
-// run runs a script with sh. The variables add to the environment.
-func (m *machine) run(t *testing.T, script string, variables ...string) outcome {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), repeatLimit)
-	defer cancel()
+// command returns the command that runs a script with sh. The variables add to the environment.
+func (m *machine) command(ctx context.Context, script string, variables ...string) *exec.Cmd {
 	rooted := strings.NewReplacer("/usr/", m.dir+"/usr/", "/etc/", m.dir+"/etc/", "/app/", m.dir+"/app/")
 	cmd := exec.CommandContext(ctx, "sh", "-c", rooted.Replace(script))
 	cmd.Dir = m.dir
@@ -66,6 +70,14 @@ func (m *machine) run(t *testing.T, script string, variables ...string) outcome 
 		"STILE_RETRY_FOR=1m", // on a busy machine, a client's first connection can time out
 	}, variables...)
 	cmd.WaitDelay = repeatLimit
+	return cmd
+}
+
+func (m *machine) run(t *testing.T, script string, variables ...string) outcome {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), repeatLimit)
+	defer cancel()
+	cmd := m.command(ctx, script, variables...)
 	output, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {

@@ -71,6 +71,7 @@ func TestRecipes(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, string){
 		"scripts": testScripts, "calls": testCalls, "longer script": testLongerScript,
 		"crontab": testCrontab, "daemon": testDaemon, "TLS": testTLS,
+		"signals": testSignals, "migration": testMigration,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,12 +80,19 @@ func TestRecipes(t *testing.T) {
 	}
 }
 
-func testScripts(t *testing.T, programs string) {
+// saved returns a script that saves the text as the file script, and then becomes the command.
+func saved(text, command string) string {
+	return "exec sh -c 'cat >script && exec " + command + "' <<'END'\n" + text + "\nEND\n"
+}
+
+// scripts returns the complete scripts of the manual and of the help texts, by their names.
+func scripts(t *testing.T, programs string) map[string]script {
+	t.Helper()
 	steps := recipe(t, "docs/command-line.md", "stile acquire")
 	crontab := recipe(t, "docs/cron-jobs.md", "0 4 * * *")
 	cronJob := strings.NewReplacer("command: [", "", ",", "", "]", "").Replace(recipe(t, "docs/cron-jobs.md", "command: ["))
 	phones := recipe(t, "docs/semaphores.md", "# with-phone.sh")
-	for name, s := range map[string]script{
+	return map[string]script{
 		"steps":           {steps, "backup", "dump upload"},
 		"steps with -e":   {"set -e\n" + steps, "backup", "dump upload"},
 		"help of acquire": {example(t, programs, "acquire", "token=$("), "backup", "tar"},
@@ -92,8 +100,12 @@ func testScripts(t *testing.T, programs string) {
 		"help of once":    {cronCommand(example(t, programs, "once", "0 4 * * *")), "backup", "dump upload"},
 		"crontab":         {cronCommand(line(t, crontab, "0 4 * * *")), "backup", "dump upload"},
 		"CronJob":         {cronJob, "nightly", "nightly"},
-		"phones":          {"cat >script <<'END'\n" + phones + "END\nsh script ./job", "phones", "job"},
-	} {
+		"phones":          {saved(phones, "sh script ./job"), "phones", "job"},
+	}
+}
+
+func testScripts(t *testing.T, programs string) {
+	for name, s := range scripts(t, programs) {
 		t.Run(name, func(t *testing.T) {
 			work := strings.Fields(s.work)
 			m := newMachine(t, programs, s.key, work)

@@ -209,11 +209,15 @@ type acquireCommand struct {
 func (*acquireCommand) Help() string {
 	return `The lock outlives the command: stile keep renews it and stile release releases it. Both need KEY and the token, and work on any machine. Otherwise the lock ends with its lease.
 
+    trap '[ -z "$token" ] || stile release backup --token "$token"; exit 1' HUP INT TERM
     token=$(stile acquire backup --wait 1m --lease 10m) || exit
     result=0
     tar cf /backup/new.tar /data || result=$?
     stile release backup --token "$token" || exit
+    trap - HUP INT TERM
     [ "$result" = 0 ] || exit "$result"
+
+After a signal, the shell runs the trap when the current step has ended.
 
 If the token can't be printed, the lock is released, and the exit status is 125.`
 }
