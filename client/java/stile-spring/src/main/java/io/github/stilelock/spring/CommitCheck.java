@@ -13,7 +13,8 @@ import org.springframework.transaction.TransactionExecutionListener;
 /**
  * Turns a commit into a rollback if the thread runs a {@link WithLock} method whose lock is lost.
  * As a listener of the transaction manager, it also sees the transactions of the beans that the
- * method calls, and it comes after all other work before the commit.
+ * method calls, and it comes after their synchronizations. JPA's flush comes later, inside the
+ * commit.
  */
 final class CommitCheck implements TransactionExecutionListener {
   private static final CommitCheck INSTANCE = new CommitCheck();

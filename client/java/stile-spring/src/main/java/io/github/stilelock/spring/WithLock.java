@@ -29,11 +29,11 @@ import java.lang.annotation.Target;
  * method logs a warning too.
  *
  * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException}.
- * Every transaction that the thread tries to commit within the method is then rolled back, if its
- * manager is a bean. The client may learn of a loss only after the commit, so only the token keeps
- * every late write out. An interrupt of the wait throws {@link InterruptedException} if the method
- * declares it; otherwise it throws {@link java.util.concurrent.CancellationException} and the
- * thread stays interrupted.
+ * Every transaction that the thread then begins to commit within the method is rolled back, if its
+ * manager is a bean. A commit that has begun goes on, and JPA sends its writes inside the commit,
+ * so only the token keeps every late write out. An interrupt of the wait throws {@link
+ * InterruptedException} if the method declares it; otherwise it throws {@link
+ * java.util.concurrent.CancellationException} and the thread stays interrupted.
  *
  * <p>Annotated methods are reentrant: one that the thread calls with a key that it holds through
  * this annotation shares that lock. As with {@code @Transactional}, <b>a call on {@code this}

@@ -42,6 +42,8 @@ import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionException;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Compiles and runs the beans that README.md shows. It is public, because they call its classes.
@@ -294,6 +296,27 @@ public final class ReadmeTest {
           };
       assertThatThrownBy(() -> run(job, application)).isInstanceOf(LeaseLostException.class);
       assertThat(shipments()).isZero();
+    }
+  }
+
+  @Test
+  void lossAfterTheLastCheckIsReportedAlthoughTheTransactionHasCommitted() throws Exception {
+    var loss =
+        new TransactionSynchronization() {
+          @Override
+          public void afterCommit() {
+            node.breakLock("orders/7");
+          }
+        };
+    try (var application = start("Shipping")) {
+      midway =
+          () -> {
+            TransactionSynchronizationManager.registerSynchronization(loss);
+            return null;
+          };
+      assertThatThrownBy(() -> run(Job.SHIPPING, application))
+          .isInstanceOf(LeaseLostException.class);
+      assertThat(shipments()).isOne();
     }
   }
 
