@@ -40,7 +40,7 @@ const bytesOf = (hex) => hex.length / 2;
 function keyNodes(k) {
   if (k.key_hex === undefined) return shown(k.key ?? '');
   const mark = element('span', 'hexmark', 'hex');
-  mark.title = `${bytesOf(k.key_hex)} bytes that are not UTF-8`;
+  mark.title = `${count(bytesOf(k.key_hex), 'byte that is', 'bytes that are')} not UTF-8`;
   return [mark, k.key_hex];
 }
 
@@ -338,7 +338,8 @@ function draw() {
     set($('held-name'), last.held === 1 ? 'key held' : 'keys held');
     set($('waiting'), number(last.waiting));
     set($('connections'), number(last.connections));
-    set($('connections-name'), last.role === 'active' ? 'connections' : 'connections to this node');
+    const connections = last.connections === 1 ? 'connection' : 'connections';
+    set($('connections-name'), last.role === 'active' ? connections : `${connections} to this node`);
     drawActive(last);
     drawNodes(last);
     drawAccount(last);
