@@ -91,6 +91,7 @@ func TestTLSVerifiesTheRedirectsHost(t *testing.T) {
 		want   error
 	}{
 		{"n9:5625", nil},
+		{"n9.:5625", nil},
 		{"n8:5625", ErrNoActive},
 	} {
 		virtual(t, func(w *world) {
@@ -108,7 +109,7 @@ func TestTLSVerifiesTheRedirectsHost(t *testing.T) {
 					t.Error(err)
 				}
 				<-hellos
-				if got := <-hellos; got != "n9:5625 H 1 "+defaultName()+" s3cret" {
+				if got := <-hellos; got != test.target+" H 1 "+defaultName()+" s3cret" {
 					t.Errorf("under TLS the redirect's target read %q; want the secret too", got)
 				}
 				return
