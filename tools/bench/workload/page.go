@@ -89,9 +89,9 @@ func (p *page) systems() (table, svg string) {
 		"contended key, network (pairs/s)", "longest wait for the contended key", "failover time")
 	var rows []chart.Row
 	for _, group := range []struct {
-		heading string
+		heading, mode string
 		comparison
-	}{{"In memory", goAlone}, {"Three nodes, on disk", goQuorum}} {
+	}{{"In memory", "async", goAlone}, {"Three nodes, on disk", "quorum", goQuorum}} {
 		for i, s := range append([]side{group.stile, group.stile.fast()}, group.rivals...) {
 			row := chart.Row{Name: s.name, Colour: chart.Grey}
 			cells := []string{s.name, p.figure(group.rate(near), s.name).shown()}
@@ -111,6 +111,7 @@ func (p *page) systems() (table, svg string) {
 			switch {
 			case i == 0:
 				row.Heading = group.heading
+				row.Name = "Stile, " + group.mode + " mode"
 				row.Colour = chart.Blue
 				add(failoverTime)
 			case i == 1:
@@ -118,7 +119,7 @@ func (p *page) systems() (table, svg string) {
 				cells[0] = group.stile.name + ", " + row.Name // too long for the chart
 				addText("")
 			case s == viaPostgres:
-				addText("none")
+				addText("no failover")
 			default:
 				add(failoverTime)
 			}
@@ -131,7 +132,7 @@ func (p *page) systems() (table, svg string) {
 		{Title: "64 callers", Unit: "pairs/s, loopback"},
 		{Title: "Contended key", Unit: "pairs/s, network"},
 		{Title: "Longest wait", Unit: "lower is better"},
-		{Title: "Failover", Unit: "lower is better"},
+		{Title: "Failover after kill -9", Unit: "lower is better"},
 	}, rows)
 }
 

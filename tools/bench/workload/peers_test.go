@@ -173,7 +173,7 @@ func TestWritePage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"](performance.svg)",
-		"| Valkey | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | none |\n",
+		"| Valkey | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | no failover |\n",
 		"| Stile, quorum mode, with fast release | 2,010 |",
 		"| Java | Valkey | 1.0 | 1.0 | 64 |\n",
 		"| Java | Redisson's RLock | 1.0 | 1.0 | 64 |\n",
