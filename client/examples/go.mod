@@ -8,7 +8,7 @@ require (
 	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/stile-lock/stile/client v0.0.0-20270103133812-bcdd3dc8cc06
-	github.com/stile-lock/stile/conformance v0.1.0
+	github.com/stile-lock/stile/conformance v1.0.0
 	modernc.org/sqlite v1.64.0
 )
 
@@ -43,7 +43,7 @@ require (
 	github.com/ncruces/go-strftime v1.1.0 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818 // indirect
-	github.com/stile-lock/stile/server v0.1.0
+	github.com/stile-lock/stile/server v1.0.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

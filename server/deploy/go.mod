@@ -8,8 +8,8 @@ require (
 	github.com/google/go-cmp v0.7.0
 	github.com/moby/buildkit v0.26.3
 	github.com/sassoftware/go-rpmutils v0.5.0
-	github.com/stile-lock/stile/conformance v0.1.0
-	github.com/stile-lock/stile/server v0.1.0
+	github.com/stile-lock/stile/conformance v1.0.0
+	github.com/stile-lock/stile/server v1.0.0
 	go.yaml.in/yaml/v3 v3.0.6
 	k8s.io/api v0.37.2
 	k8s.io/apimachinery v0.37.2
@@ -45,7 +45,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.2 // indirect
 	github.com/sirupsen/logrus v1.9.4 // indirect
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
-	github.com/stile-lock/stile/tools v0.1.0
+	github.com/stile-lock/stile/tools v1.0.0
 	github.com/tonistiigi/go-csvvalue v0.0.0-20240814133006-030d3b2625d0 // indirect
 	github.com/ulikunitz/xz v0.5.18 // indirect
 	github.com/x448/float16 v0.8.4 // indirect

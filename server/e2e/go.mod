@@ -4,9 +4,9 @@ module github.com/stile-lock/stile/server/e2e
 go 1.26.0
 
 require (
-	github.com/stile-lock/stile/conformance v0.1.0
+	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
-	github.com/stile-lock/stile/server v0.1.0
+	github.com/stile-lock/stile/server v1.0.0
 	golang.org/x/sys v0.51.0
 )
 

@@ -6,9 +6,9 @@ go 1.26.0
 require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/stile-lock/stile/client v0.0.0-20270103133812-bcdd3dc8cc06
-	github.com/stile-lock/stile/conformance v0.1.0
+	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
-	github.com/stile-lock/stile/tools v0.1.0
+	github.com/stile-lock/stile/tools v1.0.0
 	golang.org/x/net v0.65.0
 	golang.org/x/sys v0.51.0
 )

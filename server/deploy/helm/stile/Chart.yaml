@@ -3,7 +3,7 @@ name: stile
 description: A server for distributed locks, with fair queues and fencing tokens
 type: application
 # A release sets both versions. appVersion is the tag of the image.
-version: 0.0.0
+version: 1.0.0
 appVersion: latest
 # The image has no shell, so the preStop hook needs the action "sleep".
 kubeVersion: ">=1.30.0-0"
