@@ -91,13 +91,17 @@ func ExampleClient_RunOnce() {
 		fmt.Println("working with a token:", token > 0)
 		return ctx.Err()
 	}
-	for range 5 { // in production, one call on each of five machines
-		_, err := c.RunOnce(ctx, "nightly", client.Every(24*time.Hour), func(ctx context.Context, lock *client.Lock) error {
-			return sendReports(ctx, lock.Token()) // ctx is cancelled if the lock is lost
-		}, client.Wait(-1))
-		if err != nil {
-			fmt.Println(err)
-		}
+	// Every machine makes this call when its scheduler starts the job. Give the scheduler's time zone.
+	result, err := c.RunOnce(ctx, "nightly", client.Day(time.UTC), func(ctx context.Context, lock *client.Lock) error {
+		return sendReports(ctx, lock.Token()) // ctx is cancelled if the lock is lost
+	})
+	switch {
+	case err != nil:
+		fmt.Println(err)
+	case result.Skipped:
+		fmt.Println("done today by", result.By)
+	case result.Busy:
+		fmt.Println("another machine holds the key")
 	}
 	// Output:
 	// working with a token: true
@@ -108,13 +112,13 @@ func ExampleClient_TryAcquire() {
 	c := dial()
 	defer c.Close()
 
-	first, err := c.TryAcquire(ctx, "leader")
+	first, err := c.TryAcquire(ctx, "orders/42")
 	fmt.Println(err)
-	_, err = c.TryAcquire(ctx, "leader")
+	_, err = c.TryAcquire(ctx, "orders/42")
 	fmt.Println(errors.Is(err, client.ErrBusy))
 
 	first.Release(ctx)
-	_, err = c.TryAcquire(ctx, "leader")
+	_, err = c.TryAcquire(ctx, "orders/42")
 	fmt.Println(err)
 	// Output:
 	// <nil>
