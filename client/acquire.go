@@ -35,8 +35,9 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 // server that serves, whatever [RetryFor] says. If nobody answers within it,
 // the error is an [ErrTimeout] that does not match ErrBusy, and says nothing about
 // who holds the key. Where that is too short, as during a failover, use
-// [Client.RunIfFree], or Acquire with a short [Wait]. Wait among the options of TryAcquire has no effect. Only
-// this client's own unanswered [FastRelease] of the key can make the call take longer.
+// [Client.RunIfFree], or Acquire with a short [Wait]. Wait among the options of TryAcquire has no
+// effect. The call takes longer if it waits for this client's own unanswered release of the key, as
+// with [FastRelease], or for a slow [Logger].
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
 	p := c.paramsOf(opts)
 	p.Wait = protocol.NoQueue

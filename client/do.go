@@ -11,12 +11,13 @@ import (
 // Do acquires key, calls fn, and releases the key when fn returns or panics.
 // While fn runs, the lease is renewed in the background, from the first third
 // of it on. The context that fn gets ends with ctx and as soon as the lock is
-// not held any more; its [context.Cause] is then [ErrLeaseLost]. fn should
-// return when it ends.
+// not held any more; its [context.Cause] is then that of [Lock.Context]: [ErrLeaseLost] after a
+// loss, and [ErrClosed] after [Client.Close]. fn should return when it ends.
 //
 // Do returns the error of Acquire without calling fn; else fn's error as it
-// is, joined with the error of the release if that failed. A lease that was
-// lost while fn ran shows as [ErrNotHeld]. The release does not end with
+// is, joined with the error of the release if that failed. A lease that was lost while fn ran shows
+// as [ErrNotHeld] if a server answers the release. In an outage the error is [ErrUndelivered]
+// whether the lease was lost or not, so only the context of fn tells. The release does not end with
 // ctx. A server that does not speak keep cannot renew: there fn has as long
 // as the lease. See also [FastRelease].
 func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) error {
@@ -25,7 +26,8 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 }
 
 // RunIfFree is [Client.Do], unless others hold key: then it returns false and no
-// error, without calling fn. It does not queue, unless [Wait] is among the options.
+// error, without calling fn. It does not queue, unless [Wait] is among the options; with Wait(0) it
+// waits without limit.
 //
 // ran tells whether fn was called. Any error of fn is returned, also an [ErrTimeout]
 // for another key. The call waits for a server as [Client.Acquire] does, see [RetryFor].

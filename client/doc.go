@@ -73,8 +73,9 @@
 //
 // # Errors
 //
-// Every error is an [*Error]. What went wrong is matched with [errors.Is] and
-// [errors.As]; [OutcomeOf] tells whether the request happened, definitely did
+// The error of a call is an [*Error]. A call such as [Client.Do] also returns the error of your
+// function, and joins the errors if there are several. What went wrong is matched with [errors.Is]
+// and [errors.As]; [OutcomeOf] tells whether the request happened, definitely did
 // not, or may have.
 //
 // The analyzers of stilevet (tools/vet) find locks that some path doesn't

@@ -29,8 +29,9 @@ import (
 //
 // A variable that can't be used gives an error that wraps [ErrInvalid] and names it. That includes
 // an empty one, as a secret must not go out in clear text because a script had no value for
-// STILE_TLS_CA. The likely mistakes STILE_SECRET, STILE_ADDR and STILE_ADDRESS are errors, too. Other
-// STILE_ variables are ignored, with a warning to the [Logger] if the name looks misspelt.
+// STILE_TLS_CA. The likely mistake STILE_SECRET is an error too, and so are STILE_ADDR and
+// STILE_ADDRESS without STILE_ADDRS. Other STILE_ variables are ignored, with a warning to the
+// [Logger] if the name looks misspelt.
 func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
 	cfg := newConfig(opts)
 	warnOfMisspelt(cfg.logQueue, os.Environ())

@@ -15,7 +15,7 @@ import (
 )
 
 // The errors of this package, to be matched with [errors.Is]. The errors that
-// methods return are of type [*Error] and wrap one of these, a [*ServerError],
+// methods make are of type [*Error] and wrap one of these, a [*ServerError],
 // [errors.ErrUnsupported], or the error of the context.
 var (
 	// ErrTimeout: the key was not granted within the limit on waiting.
@@ -55,8 +55,9 @@ var (
 	// or knows one that does. The message lists every address with its reason.
 	ErrNoActive error = machine.Reason("no active server known")
 
-	// ErrUndelivered: no server confirmed the release within five seconds.
-	// It may have happened; if not, the lease ends the lock.
+	// ErrUndelivered: no server confirmed a release, a [Client.Resume] or a [Client.Adopt] within five
+	// seconds. It may have happened. The release of a [Lock] is still sent until its lease ends, or
+	// the client is closed.
 	ErrUndelivered error = machine.Reason("not confirmed by any server within 5 seconds")
 
 	// ErrForbidden matches the [*ServerError] for a key or a request that the client's

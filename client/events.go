@@ -15,7 +15,8 @@ type EventKind uint8
 
 const (
 	// EventWait: a call for a lock has ended, after Duration, with Token or with Err. A call for
-	// several keys has one for each key, or one for the key that it failed at.
+	// several keys has one for each key, or one for the key that it failed at. [Client.Resume] has
+	// none, and [Client.RunOnce] has one each time that it asks for the key.
 	EventWait EventKind = iota + 1
 	// EventHold: a lock has ended in whatever way, Duration after its grant. Each lock that the
 	// program got has exactly one.

@@ -20,8 +20,8 @@ const leadPauseUnserved = 3 * time.Second
 
 // Lead calls fn whenever this client is the leader, until ctx ends. All
 // candidates call Lead with the same key; one of them holds it and leads, the
-// others wait in the queue. fn gets the lock of its term, whose [Lock.Token] is
-// greater than that of every earlier term.
+// others wait in the queue. With [Share], up to n of them lead at the same time. fn gets the lock
+// of its term, whose [Lock.Token] is greater than that of every earlier term.
 //
 // While fn runs, the lease is renewed in the background. If that fails, the
 // context that fn gets ends when a third of the lease is left (10 seconds at

@@ -75,10 +75,11 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 // gets a warning with the attribute clock_offset. If the job is skipped by the record of a
 // longer period, it gets one with the attribute command, which ends that record.
 //
-// A call that finds the key held waits for it for 5 seconds, so that a job that
-// starts every 24 hours is not skipped because it starts a little earlier than the
-// day before. With [Wait] it waits longer, and runs fn if the first machine fails
-// meanwhile. The wait is never longer than half of what is left of the period.
+// A call that finds the record of its period returns at once, as skipped. A call that finds another
+// holder waits for 5 seconds, and runs fn if that holder fails meanwhile. Otherwise it returns as
+// skipped or busy, without an error. [Wait] replaces the 5 seconds, but the wait is never longer
+// than half of what is left of the period. With [Every], the call also waits for a record that ends
+// within the wait, so that a job is not skipped because it starts a little early.
 //
 // The servers limit how long a key can be held: by default to 24 hours, see
 // --max-lease. A longer period is refused with [ErrInvalid], and fn isn't called.

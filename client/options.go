@@ -102,10 +102,11 @@ func Name(name string) Option {
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
 // nonce is ever logged.
 //
-// [Client.Lead], [Client.Watch] and [Client.RunOnce] write their own warnings, so a handler that blocks holds
-// them up. Other lines are written by a goroutine of their own, so the handler stops no renewal. Up to 1,000
-// lines wait for it, and further ones are dropped and counted. [Client.Close] waits up to a second for them,
-// and so does a call that warns of a shortened lease.
+// [Client.Lead], [Client.Watch], [Client.RunOnce] and a late release write their own warnings, so a
+// handler that blocks holds them up. Other lines are written by a goroutine of their own, so the
+// handler stops no renewal. Up to 1,000 lines wait for it, and further ones are dropped and
+// counted. [Client.Close] waits up to a second for them. So does a call that warns of a shortened
+// lease, and an acquire or a release that fails in an outage or finds its lock lost.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {
@@ -122,7 +123,8 @@ func Logger(log *slog.Logger) Option {
 //
 // An acquire that stood in the queue for more than 3 seconds has all of d again
 // when it loses its place. Where all servers refuse the secret it ends at
-// once. It does not lengthen [Client.TryAcquire], which has 200 ms in all.
+// once. It does not lengthen [Client.TryAcquire], which has 200 ms in all, nor the 5 seconds of a
+// release or of [Client.Resume].
 func RetryFor(d time.Duration) Option {
 	return func(c *config) {
 		c.retryFor, c.retryUnreachable = d, true
@@ -133,7 +135,8 @@ func RetryFor(d time.Duration) Option {
 }
 
 // ConnectTimeout is how long TCP, TLS and the hello may take together at one IP
-// address; the default is a second. Each IP address of a name gets its turn. The
+// address; the default is a second. A dial in the background has at least 3 seconds for its last IP
+// address. Each IP address of a name gets its turn. The
 // lookup of the name has 30 seconds of its own.
 func ConnectTimeout(d time.Duration) Option {
 	return func(c *config) {
@@ -250,9 +253,13 @@ const (
 )
 
 // Wait limits how long the acquire waits for the key: d is rounded up to
-// whole milliseconds; 0, the default, is no limit but that of the context;
+// whole milliseconds; 0 is no limit but that of the context;
 // anything below 0 does not wait at all, like [Client.TryAcquire]. Between 0
 // and a millisecond it is refused: Wait(5) is 5 nanoseconds.
+//
+// The default is no limit, except in two calls: [Client.RunIfFree] does not wait, and
+// [Client.RunOnce] waits for 5 seconds. Wait has no effect on TryAcquire, [Client.Lead] and
+// [Client.Resume].
 func Wait(d time.Duration) AcquireOption { return AcquireOption{kind: optWait, d: d} }
 
 // Lease asks for a lease of d, in whole milliseconds and at least one: Lease(30)
@@ -287,7 +294,8 @@ func Shared() AcquireOption { return AcquireOption{kind: optShared} }
 // Renewed has the lease renewed in the background until the lock is released or
 // lost, or the client is closed; [Lock.Context] tells of a loss. A lock that the
 // program forgets to release stays held for as long as the program runs, or until its [MaxHold].
-// [Client.Do], [Client.Lead] and [Client.RunOnce] renew without this option.
+// [Client.Resume] and all calls that run a function, such as [Client.Do], renew without this
+// option.
 func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
 
 // Value is kept with the grant, for [Client.Holder], [Client.Watch] and operators to

@@ -20,8 +20,9 @@ type Period struct {
 }
 
 // Every is a period that begins with the call or, if the call had to wait, with the
-// end of that wait. A start that is more than 5 seconds earlier in its slot than the
-// start before is skipped, so for a schedule use an aligned period.
+// end of that wait. A call is skipped if the previous period outlasts the call's [Wait], which is 5
+// seconds by default. So one late start of a scheduled job can cost the next run: for a schedule,
+// use an aligned period.
 func Every(d time.Duration) Period { return Period{every: d} }
 
 // Minutes divides each hour in zone into periods of n minutes: with 15 they begin at

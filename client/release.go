@@ -14,9 +14,10 @@ import (
 // While no server can be reached it is tried every 200 ms for 5 s, then the
 // error is [ErrUndelivered]: the release may have happened, and if not, the
 // client sends it again when a server is back within the lease. [ErrNotHeld] means that the lock was not held any
-// more; it matches [ErrLeaseLost] if its lease had ended by the client's own
-// clock. If ctx ends, the call ends with its error while the release goes on
-// in the background. Other errors are [ErrClosed] and a [*ServerError].
+// more; it may also match [ErrLeaseLost]. In an outage, the release of a lost lock also gives
+// ErrUndelivered, so only [Lock.Context] tells of that loss. If ctx ends, the call ends with its
+// error while the release goes on in the background. Other errors are [ErrClosed] and a
+// [*ServerError].
 //
 // Release a lost lock too: if its grant still stands, as after [MaxHold], a soft break or
 // [Client.Close], that passes the key on. The error is then ErrLeaseLost or ErrClosed, with the
@@ -49,8 +50,10 @@ func (l *Lock) warnOfLateRelease() {
 }
 
 // Release gives back a grant of which only key and token are known, such as
-// one that another process was given. It is tried as by [Lock.Release], with
-// the same errors. Of [ErrNotHeld] with the outcome [MayHaveHappened] nobody
+// one that another process was given. It is tried as by [Lock.Release], with the same errors, but
+// is not sent again after [ErrUndelivered]. If this client has a [Lock] for the grant, the call is
+// the release of that Lock. After [Client.Close] the release is still sent, and the error is
+// [ErrClosed]. Of [ErrNotHeld] with the outcome [MayHaveHappened] nobody
 // can say whether an earlier copy of the same release ended the grant.
 func (c *Client) Release(ctx context.Context, key string, token uint64) error {
 	err := checkGrant(key, token)
@@ -70,11 +73,11 @@ func checkGrant(key string, token uint64) error {
 	return err
 }
 
-// FastRelease lets [Client.Do] and [Client.DoAll] return as soon as their release is written to the
-// socket, without its answer. A lock then costs one round trip instead of two. The client still
-// sends the release again until it is answered. Its own released lock never refuses its next acquire:
-// if the release is held up, as in a failover, a call that times out waits for the release, 5 seconds
-// at most, and tries once more.
+// FastRelease lets [Client.Do], [Client.RunIfFree] and [Client.DoAll] return as soon as their
+// release is written to the socket, without its answer. A lock then costs one round trip instead of
+// two. The client still sends the release again until it is answered. Its own released lock never
+// refuses its next acquire: if the release is held up, as in a failover, a call that times out
+// waits for the release, 5 seconds at most, and tries once more.
 //
 // The price: if the server has ended the lock unnoticed, that goes to the [Logger] and to [OnEvent],
 // and Do returns no error for it. And another client that tries the key straight after Do may come

@@ -39,7 +39,7 @@ func (l *Lock) Detach() (key string, token uint64) {
 // longer lease than the first process used: a delayed renewal from that process
 // could still arrive and shorten the lease. For a share, repeat [Share] or [Shared],
 // which only sets [Lock.Shared]. Of the other options only [MaxHold] has an effect. If this client still
-// has a Lock for the grant, Resume detaches that Lock.
+// has the Lock of the acquire, Resume detaches that Lock.
 //
 // The other errors are [ErrNotHeld] when the server knows no such grant (any more),
 // [ErrUndelivered] when no server answered within five seconds,
