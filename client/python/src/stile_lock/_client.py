@@ -131,10 +131,12 @@ class Hold(BaseHold):
     def release(self) -> None:
         """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
 
-        If the caller stops waiting, the release continues in the background for up to 5 seconds. In the client's own
-        thread, where the garbage collector may run a finalizer, the call does not wait, and a failure is logged.
+        The client keeps sending the release until a server answers or the lease ends, even if the caller stops waiting.
+        In the client's own thread, where the garbage collector may run a finalizer, the call does not wait, and a
+        failure is logged.
 
-        Raises LeaseLost if the lock was already lost, as after close(); also Undelivered, Refused or Closed.
+        Raises LeaseLost if the lock was already lost, as after close(), and Undelivered if no server has confirmed the
+        release within 5 seconds. Also raises Refused or Closed.
         """
         self._release(None, False)
 
@@ -203,7 +205,8 @@ class Lock(Hold, BaseLock):
     def keep(self, lease: Seconds | None = None) -> None:
         """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 
-        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
+        Raises LeaseLost if the lock is lost, as after close(), or if no server answers before the lease ends. Also
+        raises NotHeld after a release, Unsupported or Refused.
         """
         self._keep(Keep(self._grant, lease_to_ms(lease), None))
 
@@ -291,9 +294,9 @@ class Client(BaseClient):
             with locks.lock("orders/42", wait=5) as lock:
                 store.write(order, fence=lock.token)
 
-        The call alone takes no lock. The arguments are those of acquire. Entering raises what acquire raises. Leaving
-        raises LeaseLost if the lock was lost meanwhile, unless the block raised an error itself. Call lock() for each
-        block: a second block that enters the same result meanwhile raises RuntimeError.
+        The call alone takes no lock. The arguments are those of acquire, except renew. Entering raises what acquire
+        raises. Leaving raises LeaseLost if the lock was lost meanwhile, unless the block raised an error itself. Call
+        lock() for each block: a second block that enters the same result meanwhile raises RuntimeError.
         """
         return Block(
             lambda: self.acquire(
@@ -348,10 +351,11 @@ class Client(BaseClient):
             def ship(id):
                 store.write(id, fence=locks.current_lock().token)
 
-        The fields are those of str.format, such as {order.id}. The key is key_of() of the formatted text, so any value
+        The fields are those of str.format, such as {order.id}. The key is key_of() of the formatted text, so any text
         is allowed; calls whose texts are equal share a lock. lock() takes its key as it is, so the same lock is
         lock(key_of(f"order/{id}")). A mistake in the template raises ValueError at the decoration. A call raises what
-        lock raises. Put this decorator below one that registers the function, such as Celery's @app.task.
+        lock raises, and TypeError if a field is None or an object whose text shows its memory address. Put this
+        decorator below one that registers the function, such as Celery's @app.task.
 
         With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
         a call queues only if wait is given.
@@ -498,7 +502,8 @@ class Client(BaseClient):
     ) -> Lock | None:
         """Returns the lock, or None if it is taken. Release it, or use it in a block.
 
-        Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
+        Raises the errors of acquire, and NotGranted if no active server has answered within 200 ms, as during a
+        failover. The client's retry_for does not extend that time.
         """
         try:
             return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, **newer_options(value, max_hold))
@@ -698,8 +703,8 @@ class Client(BaseClient):
         """Runs work(lock) whenever this client is the leader, until the client is closed. lock.token is the term.
 
         The term ends when work returns, so work must not just start a thread or a service. It must run until lock.lost
-        is set, and then return. That happens at close(), and when renewals fail and only a third of the lease is left
-        (10 seconds at most), so that work can stop before another leader starts.
+        is set, and then return. That happens when the lock is lost, and at close(). If renewals fail, it happens when
+        a third of the lease is left (10 seconds at most), so that work can stop before another leader starts.
 
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
@@ -782,17 +787,19 @@ class Client(BaseClient):
 
         Args:
             period: "minute", "hour", "day", "week" (from Monday), "month", or minutes that divide an hour, such as
-                "15 minutes". These are aligned to the clock, which is what a scheduled job needs. A duration is a
-                minimum distance: it counts from the start of the work, so a start that comes a little early is skipped.
+                "15 minutes". These are aligned to the clock, which is what a scheduled job needs. A call in the last 5
+                seconds of such a period counts for the next one. A duration is the minimum time between two starts of
+                the work. A call that is early by no more than its wait sleeps until then, and runs the work. An earlier
+                call is skipped.
             wait: How long to wait while another machine runs the work: half of the rest of the period at most.
             share: How many machines run the work. With more than one, and with servers that have no values, there is no
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
             zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.
 
-        Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
-        (24 hours by default). The record is sent until it is confirmed or the lease ends. If that fails, or the lock is
-        lost, the error is usually LeaseLost, and says "the job ran, but that is not recorded": another machine may
-        repeat the work. Work that releases its own lock is not recorded either, which is logged.
+        Raises the errors of acquire and of work, and ValueError if the rest of the period exceeds the servers'
+        --max-lease (24 hours by default). The record is sent until it is confirmed or the lease ends. If that fails, or
+        the lock is lost, the error is usually LeaseLost, and says "the job ran, but that is not recorded": another
+        machine may repeat the work. Work that releases its own lock is not recorded either, which is logged.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
         sys.exit(0) does not count as done, so call a command of click with standalone_mode=False, and raise an
@@ -829,7 +836,8 @@ class Client(BaseClient):
         A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
         may still be running. They are no longer renewed, but the end of a block and release() still free the key, and
         then raise LeaseLost. The client keeps its connections until no such lock is left. That does not keep the
-        process from exiting.
+        process from exiting. A resumed lock that is not in a block is detached instead, so another caller can resume it
+        at once. The calls lead and watch end without an error.
 
         The call waits up to 1 second for the releases under way, except in the hub of gevent or eventlet. It then
         waits up to 1 second for on_event and the log.

@@ -51,7 +51,10 @@ class NotHeld(StileError):
 
 
 class LeaseLost(NotHeld):
-    """The lease ended, or may have ended, while you held the lock: another client may hold it now."""
+    """The lock was lost while you held it, so another client may hold it now.
+
+    For example, its lease has ended, an operator has broken it, its max_hold has passed, or the client was closed.
+    """
 
 
 class AlreadyResumed(NotHeld):
@@ -67,11 +70,18 @@ class NoActive(StileError):
 
 
 class Undelivered(StileError):
-    """No server confirmed a release within 5 seconds. If it did not arrive, the lease ends the lock."""
+    """No server confirmed a release within 5 seconds.
+
+    If the lock was this client's own, the client keeps sending the release until the lease ends. If the release never
+    arrives, the lease ends the lock.
+    """
 
 
 class Refused(StileError):
-    """A server refused the request. code says why, as in the protocol's registry, for instance "queue-full"."""
+    """A server refused the request. code says why, as in the protocol's registry, for instance "queue-full".
+
+    The client itself raises this error, with the code "limit", if 100,000 of its calls are waiting already.
+    """
 
     def __init__(self, message: str, code: str = "", *, may_have_happened: bool = False) -> None:
         super().__init__(message, may_have_happened=may_have_happened)

@@ -57,7 +57,10 @@ class BaseHold(Guarded):
 
     @property
     def expires(self) -> float:
-        """When the lease ends, by time.monotonic(). It is never later than the server's own end."""
+        """When the lease ends, by time.monotonic(). The server's lease does not expire sooner.
+
+        This time can still lie in the future after a loss or a release, so use `held` to check the lock.
+        """
         return min(grant.expires for grant in self._leases)
 
     @property
@@ -82,8 +85,8 @@ class BaseHold(Guarded):
                 send_receipt(7)  # the lock is still held
 
         The transaction that counts is the one that is open when the block ends, or when release() is called. If there
-        is none, the lock is released as usual. If the lock is lost before the transaction's commit, that commit raises
-        LeaseLost and commits nothing.
+        is none, the lock is released as usual. If the client knows that the lock is lost, a commit after the block
+        raises LeaseLost and commits nothing. A commit inside the block is not checked, so check `held` first.
 
         Until the transaction ends, this thread or task can acquire the same keys again, and gets them at once.
 
@@ -399,8 +402,10 @@ class BaseLock(BaseHold):
         """Gives the lock up without a release, so that another process can resume it before its lease ends.
 
         The client stops renewing it. The end of its block and close() do nothing to it. A resumed lock can be detached
-        again: the call then sends the release of its claim before it returns, so the process may end at once. Raises
-        NotHeld or LeaseLost, and RuntimeError for a lock that a transaction has acquired again.
+        again: the call then sends the release of its claim before it returns. Client waits up to 1 second for the
+        answer, so the process may end at once. AsyncClient does not, so close it before the process ends.
+
+        Raises NotHeld or LeaseLost, and RuntimeError for a lock that a transaction has acquired again.
         """
         self._check_held()
         if self._outers:
