@@ -34,7 +34,10 @@ export class NotGrantedError extends StileError {
 	}
 }
 
-/** The lease ended, or may have ended, before the lock was released: another client may hold it now. */
+/**
+ * The lock is not held, so another client may hold it now. For example, its lease has ended, an operator has broken it, its
+ * `maxHoldMs` has passed, the client was closed, or the lock was released before this call.
+ */
 export class LeaseLostError extends StileError {
 	declare name: "LeaseLostError";
 	static {
@@ -42,7 +45,7 @@ export class LeaseLostError extends StileError {
 	}
 }
 
-/** Another caller has resumed this lock, and holds it (SPEC.md 13.22). Its `name` stays "LeaseLostError". */
+/** Another caller has resumed this lock, but may have died since (SPEC.md 13.22). Its `name` stays "LeaseLostError". */
 export class AlreadyResumedError extends LeaseLostError {}
 
 /** No server could be reached, or none has accepted the secret. The message has the reason for each address. */
@@ -61,7 +64,10 @@ export class NoActiveError extends StileError {
 	}
 }
 
-/** No server confirmed a release within 5 seconds. If it did not arrive, the lease ends the lock. */
+/**
+ * No server confirmed a release within 5 seconds. If the lock was this client's own, the client keeps sending the release until
+ * the lease ends. If the release never arrives, the lease ends the lock.
+ */
 export class UndeliveredError extends StileError {
 	declare name: "UndeliveredError";
 	static {

@@ -124,7 +124,10 @@ export class Lock implements AsyncDisposable {
 		return this.expiresInMs > 0;
 	}
 
-	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
+	/**
+	 * The rest of the lease, or of `maxHoldMs` if that ends first. It is 0 if the lock is not held. The server's lease does not
+	 * expire sooner.
+	 */
 	get expiresInMs(): number {
 		return this.#isEnding ? 0 : this.#grant.leftMs(monotonic());
 	}
@@ -132,7 +135,8 @@ export class Lock implements AsyncDisposable {
 	/**
 	 * Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 	 *
-	 * @throws LeaseLostError, UnsupportedError, RefusedError or ClosedError
+	 * @throws LeaseLostError if the lock is not held, as after `close()`, or if no server answers before the lease ends; also
+	 * UnsupportedError, RefusedError, or ClosedError if the client is closed during the call
 	 */
 	async keep(leaseMs?: number): Promise<void> {
 		const ms = toLease(leaseMs);
@@ -231,11 +235,12 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
-	 * Releases the lock and waits for the server to confirm. A second call returns the same promise. The release is retried for
-	 * 5 seconds, whether or not you wait for it (SPEC.md 13.12). After `close()` the lock counts as lost, but the call still
-	 * releases it before it throws.
+	 * Releases the lock and waits for the server to confirm. A second call returns the same promise. The client keeps sending
+	 * the release until a server answers or the lease ends, whether or not you wait for it (SPEC.md 13.12). After `close()` the
+	 * lock counts as lost, but the call still releases it before it throws, unless it is a resumed lock.
 	 *
-	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
+	 * @throws LeaseLostError if the lock was already lost; UndeliveredError if no server has confirmed the release within 5
+	 * seconds; also RefusedError or ClosedError
 	 */
 	release(): Promise<void> {
 		if (!this.held || this.#released) {
