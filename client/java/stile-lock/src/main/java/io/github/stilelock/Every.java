@@ -25,8 +25,9 @@ public final class Every {
   }
 
   /**
-   * Returns a period that begins with each run. If a schedule with the same interval starts a
-   * little late once, the next start falls into this period and is skipped.
+   * Returns a period that begins with each run. A call that comes early waits for the end of the
+   * period if its wait allows that, which is 5 seconds by default. Otherwise it is skipped, so one
+   * late start of a scheduled job can cost the next run.
    */
   public static Every of(Duration period) {
     return new Every(new Period.Fixed(Duration.ofMillis(Wire.positiveMillis("period", period))));

@@ -49,7 +49,13 @@ public final class LockOptions {
     return DEFAULTS;
   }
 
-  /** Returns a copy that waits in the queue for at most this long. Zero tries once. */
+  /**
+   * Returns a copy that waits in the queue for at most this long. Zero tries once.
+   *
+   * <p>By default a call waits without limit. But {@code tryAcquire}, {@code runIfFree} and {@code
+   * callIfFree} do not wait, and {@code runOnce} waits for 5 seconds. {@code lead}, {@code resume}
+   * and {@code asLock} ignore the wait.
+   */
   public LockOptions withWait(Duration wait) {
     long millis = Wire.millis("wait", wait);
     return new LockOptions(
@@ -83,7 +89,8 @@ public final class LockOptions {
   /**
    * Returns a copy that takes a read lock, which any number may hold. An exclusive acquire is the
    * writer: it waits for all readers, and later readers wait behind it. This replaces {@link
-   * #withShare}.
+   * #withShare}. {@link Stile#lead} and {@link Stile#runOnce} refuse it with an {@link
+   * IllegalArgumentException}.
    */
   public LockOptions shared() {
     return new LockOptions(waitMillis, leaseMillis, 0, renews, value, maxHoldMillis);
@@ -91,7 +98,8 @@ public final class LockOptions {
 
   /**
    * Returns a copy that limits how long the lock is held, from its grant or resumption. The default
-   * is {@linkplain StileBuilder#maxHold the client's}, or no limit.
+   * is {@linkplain StileBuilder#maxHold the client's}, or no limit. {@link Stile#lead} does not use
+   * the client's limit.
    *
    * <p>At the limit the lock counts as lost, and its renewal stops. The key passes on when you
    * close the lock, or when the lease ends (SPEC.md 13.28).

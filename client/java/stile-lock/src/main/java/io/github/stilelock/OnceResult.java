@@ -16,6 +16,9 @@ public sealed interface OnceResult {
    */
   record Skipped(String by, Instant at, Instant until) implements OnceResult {}
 
-  /** Somebody holds the key without a record: the work runs there now, or that client is old. */
+  /**
+   * The key was still held at the end of the wait, without a record: by work that runs now, by an
+   * ordinary lock, or by work that has left no record, as with permits or older servers.
+   */
   record Busy() implements OnceResult {}
 }

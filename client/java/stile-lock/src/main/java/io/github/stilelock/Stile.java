@@ -345,8 +345,10 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Takes over a lock that was {@linkplain StileLock#detach detached}, here or in another process,
-   * and gives it the lease of the options. Their share must be that of the grant; their wait is
-   * ignored.
+   * and gives it the lease of the options, or else the server's default. Their share must be that
+   * of the grant; their wait and their value are ignored. Do not resume with a longer lease than
+   * the first process used, because a delayed renewal from that process could still shorten the
+   * lease.
    *
    * <p>Only one caller at a time can resume a lock. The client proves that with a second lock, on
    * {@code KEY#resumed-TOKEN}, which it renews and releases with the first (SPEC.md 13.22).
@@ -404,7 +406,8 @@ public final class Stile implements AutoCloseable {
    * @param token the token, as {@link StileLock#token} returns it
    * @throws LeaseLostException if the key is not held with this token. If {@link
    *     StileException#mayHaveHappened} is true, an earlier copy of this release may have ended it.
-   * @throws UndeliveredException if no server confirms within 5 seconds
+   * @throws UndeliveredException if no server confirms within 5 seconds. The client then gives the
+   *     release up, unless it held the lock itself.
    * @throws StileException if a server refuses the request, or the client has failed
    */
   public void release(String key, long token) {
@@ -568,7 +571,8 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Runs work on this thread whenever this client is the leader, until the client is closed. The
-   * leader is the holder of the key, and the token is its term.
+   * leader is the holder of the key, and the token is its term. With {@linkplain
+   * LockOptions#withShare permits}, that many candidates lead at the same time.
    *
    * <p><b>The work must not return while its service runs</b>, because that ends the term. Let the
    * work wait until it is interrupted, and then stop the service. The call warns once if the work
@@ -587,8 +591,9 @@ public final class Stile implements AutoCloseable {
    * wait for the thread and then {@linkplain #close close} the client.
    *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
-   * @throws UnsupportedException if the servers cannot grant the requested share, or a single
-   *     server has no values. The call waits for a cluster that has no values yet.
+   * @throws UnsupportedException if the servers cannot grant the requested share, or the options
+   *     have a value and a single server keeps none. With a value, the call waits for a cluster
+   *     that has no values yet.
    * @throws ForbiddenException if the client's account may not hold the key
    * @throws ClientClosedException if the client has failed; its cause tells why
    */
@@ -686,10 +691,13 @@ public final class Stile implements AutoCloseable {
    * <p>The work runs as in {@link #callLocked}. If it succeeds, the key stays held until the period
    * is over, with a record of who did it. If it throws, is interrupted, releases its lock, or its
    * machine dies, the next caller tries. A caller that finds the work running waits 5 seconds, or
-   * the wait in the options, but at most half of what is left of the period.
+   * the wait in the options, but at most half of what is left of the period. If the key is still
+   * held then, the result is {@link OnceResult.Skipped} or {@link OnceResult.Busy}, and nothing is
+   * thrown.
    *
-   * <p>With servers that lack records, or with permits, a caller cannot tell done from running, and
-   * gets {@link OnceResult.Busy} for both. Time without an active server then extends the period.
+   * <p>With permits, the work runs once for each permit. Then, and with servers that lack records,
+   * a caller cannot tell done from running, and gets {@link OnceResult.Busy} for both. Time without
+   * an active server then extends the period.
    *
    * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
    * never happen twice needs the fencing token.
@@ -737,7 +745,8 @@ public final class Stile implements AutoCloseable {
    * Returns who holds a key, or an empty result if it is free. That was true a moment ago, and is
    * no substitute for holding the lock.
    *
-   * @throws UnsupportedException if the servers are too old
+   * @throws UnsupportedException if the servers are too old, or their cluster has no values yet
+   * @throws RefusedException if the servers refuse the secret
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
   public Optional<Holder> holder(String key) throws InterruptedException {
@@ -903,12 +912,13 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Ends all calls with a {@link ClientClosedException}, and stops all renewals. <b>Stop the work
-   * first, and close the client afterwards:</b> work that goes on beyond its lease runs beside the
-   * next holder.
+   * Ends all waiting calls with a {@link ClientClosedException}, and stops all renewals. But
+   * releases go on, and {@link #lead} returns normally. <b>Stop the work first, and close the
+   * client afterwards:</b> work that goes on beyond its lease runs beside the next holder.
    *
    * <p>The call waits up to one second for releases under way, for the blocks that it interrupts,
-   * and for the holders of {@linkplain #asLock views} to unlock. It does not wait for other work.
+   * and for the holders of {@linkplain #asLock views} to unlock. It then waits up to another second
+   * for the logger and the hook. It does not wait for other work.
    *
    * <p>Closing releases no lock, since its work may be running. Each held lock counts as lost,
    * which interrupts a block such as {@link #runLocked}. The end of the block, or {@link

@@ -182,8 +182,9 @@ public final class StileBuilder {
   }
 
   /**
-   * Sets how long TCP, TLS and the hello may take at one IP address. The default is one second. The
-   * name lookup and the suppliers of secret and TLS context have 30 seconds each (SPEC.md 13.2).
+   * Sets how long TCP, TLS and the hello may take at one IP address. The default is one second. A
+   * dial in the background has at least 3 seconds for its last IP address. The name lookup and the
+   * suppliers of secret and TLS context have 30 seconds each (SPEC.md 13.2).
    *
    * <p>A JVM that has just started needs about a second of CPU time for a TLS handshake. So unless
    * you set a timeout, the client's own steps of a handshake may take 10 seconds each, until one
@@ -207,11 +208,12 @@ public final class StileBuilder {
    * Sets whether the end of a block waits only until its release is written, and not for the
    * answer. A lock then costs one round trip instead of two. The default is false.
    *
-   * <p>This concerns {@link StileLock#close}, {@link LockGroup#close}, {@code runLocked}, {@code
-   * callLocked} and {@code callAllLocked}. They still wait if less than a second of the lease is
-   * left, if the grant or the last renewal is more than a second old, or if a connection was lost,
-   * silent or redirected since the grant (SPEC.md 13.24). The released lock never refuses this
-   * client's next acquire, which may wait up to 5 seconds longer for that in a failover.
+   * <p>This concerns {@link StileLock#close}, {@link LockGroup#close}, and every call that runs
+   * work under a lock, except {@code lead} and {@code runOnce}. They still wait if less than a
+   * second of the lease is left, if the grant or the last renewal is more than a second old, or if
+   * a connection was lost, silent or redirected since the grant (SPEC.md 13.24). The released lock
+   * never refuses this client's next acquire, which may wait up to 5 seconds longer for that in a
+   * failover.
    *
    * <p>It has a price. If only the answer tells that the lock was lost, that is logged and given to
    * the {@linkplain #onEvent hook}, not thrown. And another client that tries the key straight

@@ -24,8 +24,8 @@ import org.jspecify.annotations.Nullable;
  * A lock that was granted. Close it to release it.
  *
  * <p>This object owns the lock, so any thread may use and close it. The client renews the lease
- * until then. If the object is garbage collected first, the client logs a warning and lets the
- * lease run out.
+ * until then, unless it was acquired {@linkplain LockOptions#withoutRenewal without renewal}. If
+ * the object is garbage collected first, the client logs a warning and lets the lease run out.
  *
  * <p>A lock is <em>lost</em> when its lease ends without a renewal, the server no longer knows it,
  * its {@linkplain LockOptions#withMaxHold maxHold} has passed, or the client is closed or has

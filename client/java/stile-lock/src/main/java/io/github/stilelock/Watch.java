@@ -33,7 +33,7 @@ public final class Watch {
    *
    * @throws ClientClosedException if the client is closed
    * @throws UnsupportedException if a single server has no values
-   * @throws RefusedException if they refuse for good, as with a wrong secret
+   * @throws RefusedException if the servers refuse for good, as with a wrong secret
    * @throws InterruptedException if the thread is interrupted
    */
   public Optional<Holder> next() throws InterruptedException {

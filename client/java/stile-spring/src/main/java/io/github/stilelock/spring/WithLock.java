@@ -74,7 +74,8 @@ public @interface WithLock {
 
   /**
    * Returns how long to wait before the call throws {@link NotGrantedException}, such as {@code
-   * "5s"}. {@code "0s"} tries once. The default is no limit. See also {@link SkipIfBusy}.
+   * "5s"}. {@code "0s"} tries once. The default is no limit. With {@link SkipIfBusy}, the default
+   * is not to wait, and a busy key skips the method instead.
    */
   String waitFor() default "";
 
