@@ -17,8 +17,8 @@
 //! The client can't interrupt a thread. Long work must check [`Lock::is_held`] between its steps,
 //! or pause with [`Lock::blocking_sleep`].
 //!
-//! The lock of `run` or `once` ends when the closure returns. The closure must return a `Result`, so
-//! the compiler refuses one that only creates a future or an iterator:
+//! The lock of `run` or `run_once` ends when the closure returns. The closure must return a
+//! `Result`, so the compiler refuses one that only creates a future or an iterator:
 //!
 //! ```compile_fail,E0308
 //! # fn example(locks: stile_lock::blocking::Client) {

@@ -44,8 +44,8 @@ pub enum ErrorKind {
     NoActive,
     /// A server refused the request. [`Error::code`] says why.
     Refused,
-    /// No server confirmed a release or a record in time. The client goes on sending a release, and
-    /// the lock ends with its lease at the latest.
+    /// No server confirmed a release or a record in time. The client goes on sending the release of
+    /// a lock that it held, and the lock ends with its lease at the latest.
     Undelivered,
     /// The servers lack a feature that the call needs, such as shares or values.
     Unsupported,

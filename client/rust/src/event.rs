@@ -10,7 +10,8 @@ use crate::Error;
 #[non_exhaustive]
 pub enum EventKind {
     /// A call for a lock has ended, with a token or an error. A call for several keys has one for
-    /// each lock, or one for the key at which it failed.
+    /// each lock, or one for the key at which it failed. `run_once` has one each time that it asks
+    /// for the key.
     Wait,
     /// A lock has ended in any way. Each lock has exactly one, with the time since its grant.
     Hold,
