@@ -294,9 +294,9 @@ class Client(BaseClient):
             with locks.lock("orders/42", wait=5) as lock:
                 store.write(order, fence=lock.token)
 
-        The call alone takes no lock. The arguments are those of acquire, except renew. Entering raises what acquire
-        raises. Leaving raises LeaseLost if the lock was lost meanwhile, unless the block raised an error itself. Call
-        lock() for each block: a second block that enters the same result meanwhile raises RuntimeError.
+        The call alone takes no lock. The arguments are those of Client.acquire, except renew. Entering raises what
+        acquire raises. Leaving raises LeaseLost if the lock was lost meanwhile, unless the block raised an error
+        itself. Call lock() for each block: a second block that enters the same result meanwhile raises RuntimeError.
         """
         return Block(
             lambda: self.acquire(
