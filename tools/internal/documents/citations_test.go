@@ -18,7 +18,7 @@ var (
 	variant   = regexp.MustCompile(`_(linux|unix|windows|other)(_test)?\.go$`)
 )
 
-// TestCitedSections checks that the numbered sections exist which Go comments
+// TestCitedSections checks that the numbered sections exist which comments
 // cite: otherwise a reader looks for a rule in the wrong place.
 func TestCitedSections(t *testing.T) {
 	exists := map[string]bool{}
@@ -28,7 +28,7 @@ func TestCitedSections(t *testing.T) {
 		}
 	}
 	cited := 0
-	for path, text := range sources(t, "*.go") {
+	for path, text := range sources(t, "*.go", "*.py", "*.ts", "*.java", "*.rs") {
 		if m := undefined.FindString(text); m != "" {
 			t.Errorf("%s: %q names no document", path, m)
 		}
