@@ -79,7 +79,7 @@ func TestWorkflows(t *testing.T) {
 		}
 	}
 	for _, must := range []string{"test", "test-all", "race", "fuzz", "mutants", "sim", "test-kind", "snapshot-test", "release-build", "release",
-		"image-release", "publish-pypi", "publish-npm", "publish-maven", "publish-crates", "publish-chart", "image-test", "site", "vulnerabilities"} {
+		"image-release", "publish-pypi", "publish-npm", "publish-maven", "publish-crates", "publish-chart", "image-test", "reference", "vulnerabilities"} {
 		if !called[must] {
 			t.Errorf("no workflow calls make %s", must)
 		}

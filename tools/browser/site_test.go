@@ -49,7 +49,7 @@ func buildSite(t *testing.T, page string) (site, printed string, err error) {
 	return filepath.Join(checkout, "site"), string(output), err
 }
 
-// removeRedirects empties the last table of the settings, because a manual of one page lacks the redirects' targets.
+// removeRedirects cuts the settings off at the redirects, because from there on they name pages that a manual of one page lacks.
 func removeRedirects(t *testing.T, file string) {
 	t.Helper()
 	const table = "[output.html.redirect]\n"
