@@ -123,14 +123,31 @@ def test_keys(text: str, order: object, key: str) -> None:
     assert Template(text, ship).key([order], {}) == key
 
 
-def test_a_partial_function_has_only_its_remaining_parameters() -> None:
-    def retry(func: Any, *args: Any) -> None: ...
+def test_only_a_partial_of_a_bound_method_loses_its_disguise() -> None:
+    class Shop:
+        def ship(self, order: int) -> None: ...
 
-    for partial in (functools.partial(ship, 7), functools.wraps(ship)(functools.partial(ship, 7))):
-        assert Template("o/{part}", partial).key([2], {}) == "o/2"
-        assert Template("o/{part}", logged(partial)).key([], {}) == "o/1"
-    assert Template("o/{part}", functools.wraps(ship)(functools.partial(ship, part=3))).key([7], {}) == "o/3"
-    assert Template("o/{order}", functools.wraps(ship)(functools.partial(retry, ship))).key([7], {}) == "o/7"
+    method = functools.wraps(Shop.ship)(functools.partial(Shop().ship))
+    assert Template("o/{order}", method).key([7], {}) == "o/7"
+    assert Template("o/{order}", logged(method)).key([7], {}) == "o/7"
+    assert Template("o/{part}", functools.partial(ship, 7)).key([2], {}) == "o/2"
+    assert Template("o/{part}", functools.wraps(ship)(functools.partial(ship, part=3))).key([7], {}) == "o/1"
+
+
+def test_a_released_lock_stays_current_inside_a_function_of_another_client(stile_node: str) -> None:
+    with stile.Client(stile_node, retry_for=60) as locks, stile.Client(stile_node, retry_for=60) as other:
+
+        @other.locked("inner")
+        def inner() -> object:
+            return locks.current_lock()
+
+        @locks.locked("outer")
+        def outer() -> None:
+            lock = locks.current_lock()
+            lock.release()
+            assert inner() is lock
+
+        outer()
 
 
 def test_an_object_without_a_text_is_refused() -> None:

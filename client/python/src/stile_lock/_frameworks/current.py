@@ -14,7 +14,7 @@ from .._driver.runtime import this_thread
 Entry = tuple[Any, object]  # a lock, and the identity of the thread that called its function
 
 _held: contextvars.ContextVar[tuple[Entry, ...]] = contextvars.ContextVar("stile_lock.held", default=())
-"""The locks of the decorated functions that are running, the innermost first."""
+"""For each client, the lock of its innermost decorated function that is running."""
 
 _probe: contextvars.ContextVar[None] = contextvars.ContextVar("stile_lock.probe")
 
@@ -22,10 +22,10 @@ THREADS_INHERIT = bool(getattr(sys.flags, "thread_inherit_context", False))  # a
 
 
 @contextlib.contextmanager
-def holding(lock: object) -> Iterator[None]:
+def holding(lock: Any) -> Iterator[None]:
     outer = _held.get()
-    if outer:  # a task inherits the entries of the task that has started it, and may outlive their locks
-        outer = tuple((other, caller) for other, caller in outer if not other._released)
+    if outer:  # a task inherits the entries of the task that has started it, so those that the lock hides must go
+        outer = tuple((other, caller) for other, caller in outer if other._client is not lock._client)
     before = _held.set(((lock, this_thread.identity), *outer))
     try:
         yield

@@ -19,12 +19,11 @@ def with_true_signature(func: Callable[..., object]) -> Callable[..., object]:
     then reports the parameters of that method, including `self`, which the partial object has already filled.
     """
     inner = inspect.unwrap(func, stop=_has_own_signature)
-    if not isinstance(inner, functools.partial):
+    # Any other partial object keeps its reported parameters, because the keys of running programs are made from them.
+    if not isinstance(inner, functools.partial) or inner.args or inner.keywords:
         return func
-    unbound = getattr(inner.func, "__func__", inner.func)
-    if unbound is not getattr(inner, "__wrapped__", None):
-        return func
-    return functools.partial(inner.func, *inner.args, **inner.keywords)
+    is_disguised = inspect.ismethod(inner.func) and inner.func.__func__ is getattr(inner, "__wrapped__", None)
+    return inner.func if is_disguised else func
 
 
 def _has_own_signature(func: Callable[..., object]) -> bool:
