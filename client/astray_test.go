@@ -122,6 +122,38 @@ func TestAConnectionStaysWhileAnyServes(t *testing.T) {
 	})
 }
 
+// Behind a balancer, a handoff can leave both connections without service for a moment.
+func TestAConnectionStaysIfAnotherLeadsToTheNamedNode(t *testing.T) {
+	withNames(t, func(w *names) {
+		w.point(1, 2)
+		w.point(2, 1)
+		w.nodes[1].script(refusing)
+		_, err := w.connect(threeNames).Acquire(bg, "k")
+		wantErr(t, err, ErrNoActive, DidNotHappen)
+		if dials := w.dialsOfLock1(); len(dials) != 1 {
+			t.Errorf("dials at %v ms", dials)
+		}
+	})
+}
+
+func TestTheWrongIPAddressIsNotPreferred(t *testing.T) {
+	withNames(t, func(w *names) {
+		ips := []string{"lock2"}
+		c := w.client("lock1:1", func(c *config) {
+			c.lookUp = func(context.Context, string) ([]string, error) {
+				w.guard.Lock()
+				defer w.guard.Unlock()
+				return ips, nil
+			}
+		})
+		time.Sleep(time.Second)
+		w.guard.Lock()
+		ips = []string{"lock1", "lock2"}
+		w.guard.Unlock()
+		w.must(c, "k")
+	})
+}
+
 func TestAConnectionToTheRightNodeStaysInAnOutage(t *testing.T) {
 	withNames(t, func(w *names) {
 		w.nodes[1].script(refusing)

@@ -14,10 +14,12 @@ const astrayFor = 3 * time.Second
 
 var errAstray = errors.New("reset, because the address has led to another node")
 
-// markAstray marks the connections to a redirect's address that don't lead to the node which it names.
+// markAstray marks the connections to a redirect's address that don't lead to the node which it names, unless
+// the client has reached that node already.
 func (p *pool) markAstray(sender *Conn, to string) {
 	address, err := ParseAddress(to)
-	if err != nil {
+	reachesNode := func(e *endpoint) bool { return e.isLive() && e.conn != sender && e.conn.hello.node == to }
+	if err != nil || slices.ContainsFunc(p.endpoints, reachesNode) {
 		return
 	}
 	for _, e := range slices.Concat(p.endpoints, p.further) {
@@ -48,6 +50,7 @@ func (p *pool) redialAstray() {
 			continue
 		}
 		if !e.isFurther() {
+			e.goodTarget = ""
 			e.demand()
 		}
 		e.conn.Closed(errAstray)

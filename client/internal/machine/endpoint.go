@@ -134,7 +134,7 @@ func (e *endpoint) attemptFailed(err error) {
 func (e *endpoint) becameLive() {
 	m := e.m
 	e.attemptEnded()
-	hasMoved := e.hasServed && e.goodTarget != e.conn.Target()
+	hasMoved := e.hasServed && e.goodTarget != e.conn.Target() // also after it was astray
 	e.home.goodTarget = e.conn.Target()
 	if e.isFurther() {
 		e.closeWhenIdle()

@@ -29,7 +29,7 @@ class Names(World):
     def _look_up(self, endpoint, attempt) -> None:  # type: ignore[no-untyped-def]
         host = endpoint.address.host
         self.dials_of_lock1 += host == "lock1"
-        endpoint.prepared(attempt, [self.wrong.get(host, host)], b"", self.now)
+        endpoint.prepared(attempt, self.wrong.get(host, host).split(), b"", self.now)
 
 
 @pytest.mark.parametrize("addresses", [THREE, ("lock1:1",), ("lock3:1",)])
@@ -75,6 +75,36 @@ def test_a_connection_stays_while_any_serves() -> None:
         world.ends(call, 0.1)
         assert call.grant
     assert world.dials_of_lock1 == 1
+
+
+def test_a_connection_stays_if_another_leads_to_the_named_node() -> None:
+    world = Names(lock1="lock2", lock2="lock1")
+    world.refuse("lock1:1", "E OP KEY no-active")  # as for a moment in a handoff
+    world.acquire()
+    world.run(11)
+    assert world.dials_of_lock1 == 1
+
+
+def test_a_renewal_asks_both_connections_of_a_single_address() -> None:
+    world = Names(("lock1:1",))
+    world.wrong["lock1"] = "lock2"
+    world.servers["lock1:1"].conns[-1].fail("closed by the server", world.now)
+    world.run(4)
+    grant = world.hold(lease=6, renews=True)
+    world.refuse("lock1:1", "M OP KEY unreachable:1")
+    world.servers["lock2:1"].on = {}
+    world.run(60)
+    release = world.release(grant)
+    world.ends(release, 1)
+    assert release.error is None
+
+
+def test_the_wrong_ip_address_is_not_preferred() -> None:
+    world = Names(lock1="lock2")
+    world.wrong["lock1"] = "lock1 lock2"
+    call = world.acquire()
+    world.ends(call, 3.3)
+    assert call.grant
 
 
 def test_a_connection_to_the_right_node_stays_in_an_outage() -> None:

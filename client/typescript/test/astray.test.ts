@@ -81,6 +81,22 @@ test("a connection stays while any serves", () => {
 	assert.equal(dialsOfOne(world), 1);
 });
 
+test("a connection stays if another leads to the named node", () => {
+	const world = start({ [ONE]: TWO, [TWO]: ONE });
+	world.server(1).script = refuses; // as for a moment in a handoff
+	world.acquire("door");
+	world.run(11_000);
+	assert.equal(dialsOfOne(world), 1);
+});
+
+test("the wrong IP address is not preferred", () => {
+	const world = start({ [ONE]: TWO });
+	world.leadsTo = { [ONE]: `${ONE} ${TWO}` };
+	const caller = world.acquire("door");
+	world.run(3300);
+	assert.ok(caller.grant);
+});
+
 test("a connection to the right node stays in an outage", () => {
 	const world = start({});
 	world.server(1).script = refuses;

@@ -98,7 +98,7 @@ export class World {
 	readonly received: Received[] = [];
 	readonly logs: string[] = [];
 	readonly dialled: string[] = [];
-	/** The other server to which the lookup of an address leads. */
+	/** The other servers to which the lookup of an address leads, separated by spaces. */
 	leadsTo: Record<string, string> | undefined;
 	readonly machine: Machine;
 	private readonly events: { at: number; run: () => void }[] = [];
@@ -228,9 +228,9 @@ export class World {
 		for (const { endpoint, attempt, target } of machine.dials.splice(0)) {
 			const { text } = endpoint.address;
 			if (this.leadsTo && !target) {
-				const ip = this.leadsTo[text] ?? text;
+				const targets = (this.leadsTo[text] ?? text).split(" ").map((ip) => ({ ip, secret: "" }));
 				this.dialled.push(text);
-				this.later(() => endpoint.prepared(attempt, [{ ip, secret: "" }], this.now), 0);
+				this.later(() => endpoint.prepared(attempt, targets, this.now), 0);
 				continue;
 			}
 			const server = this.servers.find(({ address }) => address === (target?.ip ?? text));

@@ -22,6 +22,11 @@ impl Endpoint {
 impl Pool {
     /// Marks the connections to a redirect's address that don't lead to the node which it names.
     pub fn mark_astray(&mut self, sender: ConnId, to: &Address, now: Time) {
+        let mut others = self.regular().filter_map(Endpoint::live).filter(|conn| conn.id != sender);
+        if others.any(|conn| conn.node.as_ref() == Some(to)) {
+            return; // The client has reached that node already.
+        }
+        drop(others);
         let named = self.endpoints.iter_mut().filter(|endpoint| endpoint.address == *to);
         for conn in named.filter_map(|endpoint| endpoint.conn.as_mut()) {
             let is_old = now >= conn.opened_at + RECONNECT_EVERY;
@@ -54,6 +59,7 @@ impl Machine {
             self.disconnected(id, "reset, because the address has led to another node");
             let endpoint = &mut self.pool.endpoints[index];
             if !endpoint.further {
+                endpoint.last_peer = None;
                 endpoint.demand(now);
             }
         }

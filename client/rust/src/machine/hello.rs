@@ -43,7 +43,7 @@ impl Machine {
         }
         if self.settings.is_tied && (was_down || lost_at.is_some() || !endpoint.listed) {
             let (address, listed) = (endpoint.address.clone(), endpoint.listed);
-            if former_peer.is_some() && former_peer != endpoint.last_peer {
+            if lost_at.is_some() && former_peer != endpoint.last_peer {
                 // Its lifeline may lead to another node now.
                 self.effects.push(Effect::Retired(address.clone()));
             }

@@ -66,6 +66,23 @@ async fn connection_stays_while_any_serves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn connection_stays_if_another_leads_to_the_named_node() {
+    let (cluster, client) = misled(ADDRESSES, &[(1, 2), (2, 1)]).await;
+    cluster.state().cut_off = vec![1]; // As for a moment in a handoff.
+    assert_eq!(kind(client.acquire("door").await), ErrorKind::NoActive);
+    assert_eq!(dials_of_first(&cluster), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_ip_address_is_not_preferred() {
+    let (cluster, client) = misled("server:1", &[(1, 2)]).await;
+    sleep(ms(10)).await;
+    cluster.state().leads_to.clear();
+    cluster.state().also_leads_to = Some(2);
+    assert!(timeout(ms(3300), client.acquire("door")).await.unwrap().is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn connection_to_the_right_node_stays_in_an_outage() {
     let (cluster, client) = misled(ADDRESSES, &[]).await;
     cluster.state().cut_off = vec![1];

@@ -22,6 +22,9 @@ export class Astray {
 
 	/** Marks the connections to a redirect's address that don't lead to the node which it names. */
 	mark(sender: Conn, to: string, now: number): void {
+		if (this.endpoints().some(({ conn }) => conn?.live && conn !== sender && conn.node === to)) {
+			return; // the client has reached that node already
+		}
 		const id = idOf(to);
 		for (const { address, conn } of this.endpoints()) {
 			if (!conn?.live || address.id !== id || now < conn.openedAt + RECONNECT_EVERY) {
@@ -45,6 +48,7 @@ export class Astray {
 		for (const endpoint of this.endpoints().filter(({ conn }) => isAstray(conn, now))) {
 			endpoint.conn?.fail(ASTRAY, now);
 			if (!endpoint.isFurther) {
+				endpoint.forgetIp();
 				endpoint.demand(now);
 			}
 		}

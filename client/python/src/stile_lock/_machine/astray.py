@@ -29,6 +29,8 @@ class Astray:
 
     def mark(self, sender: Conn, to: bytes, now: float) -> None:
         """Marks the connections to a redirect's address that don't lead to the node which it names."""
+        if any(conn is not sender and conn.node == to for conn in self._live()):
+            return  # the client has reached that node already
         try:
             address = Address(to.decode("utf-8", "surrogateescape"))
         except ValueError:
@@ -55,5 +57,6 @@ class Astray:
         for conn in astray:
             conn.fail(ASTRAY, now)
         for endpoint in endpoints:
+            endpoint.forget_ip()
             if endpoint.conn is None:
                 endpoint.demand(now)

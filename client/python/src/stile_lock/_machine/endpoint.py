@@ -109,6 +109,10 @@ class Endpoint:
             self.trying = True
             self._try_timer = self.machine.timers.at(self._rest_until, lambda now: self.start(now, True))
 
+    def forget_ip(self) -> None:
+        """The next try prefers no IP address, and counts as a move."""
+        self._good_ip = ""
+
     def _next_beat(self, now: float) -> None:
         timers = self.machine.timers
         self._beat_at = now + RECONNECT_EVERY * self.machine.random.uniform(0.9, 1.1)

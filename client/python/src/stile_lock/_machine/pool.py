@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator
 
 from .address import Address
 from .astray import Astray
-from .conn import SECRET_REFUSED, Conn
+from .conn import SECRET_REFUSED, Conn, Home
 from .endpoint import CONNECTED, Endpoint, EndpointHost
 from .further import Annex
 from .redirect import FORWARD_ADVICE, Redirect, target_of, why_unusable
 
 MAX_UNLISTED = 16
 
-_NONE_FAILED: frozenset[Address] = frozenset()  # shared, since the first connection serves most requests
+_NONE_FAILED: frozenset[Home] = frozenset()  # shared, since the first connection serves most requests
 
 
 class Pool:
@@ -143,7 +143,7 @@ class Turns:
         self.target: Endpoint | None = None  # where a redirect leads
 
     def failed(self, conn: Conn) -> None:
-        self._failed |= {conn.address}
+        self._failed |= {conn.endpoint}  # the two connections of a single address may lead to different nodes
 
     def redirected(self, conn: Conn, address: bytes, now: float) -> None:
         self.failed(conn)
@@ -158,7 +158,7 @@ class Turns:
             return origin
         target = self.target.conn if self.target else None
         conns = [c for c in (target, origin, *(c for _, c in self._pool.rotation())) if c and self.suits(c)]
-        conn = next((c for c in conns if c.address not in self._failed), None)
+        conn = next((c for c in conns if c.endpoint not in self._failed), None)
         if conn is None:
             self._failed = _NONE_FAILED
             self._pool.astray.asked_in_vain(now)

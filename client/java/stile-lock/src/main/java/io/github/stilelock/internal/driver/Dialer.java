@@ -60,7 +60,9 @@ public final class Dialer {
             ? InetAddress.getAllByName(host)
             : share("looking up " + host, () -> InetAddress.getAllByName(host), workers);
     var ips = new ArrayList<>(List.of(found));
-    Collections.rotate(ips, -Math.max(0, ips.indexOf(lastConnected.get(node.address))));
+    if (node.prefersLastIp) {
+      Collections.rotate(ips, -Math.max(0, ips.indexOf(lastConnected.get(node.address))));
+    }
     return new Target(ips, bytes, context);
   }
 

@@ -37,6 +37,9 @@ final class Astray {
 
   /** Marks the connections to a redirect's address that don't lead to the node which it names. */
   void mark(Conn sender, Address to, long now) {
+    if (live().anyMatch(other -> !other.equals(sender) && to.equals(other.node))) {
+      return; // The client has reached that node already.
+    }
     for (Conn connection : live().toList()) {
       boolean isOld = now >= connection.openedAt + Endpoint.RECONNECT_EVERY;
       if (!isOld || !connection.endpoint.address.equals(to)) {
@@ -58,6 +61,7 @@ final class Astray {
 
   private void onRedial(long now) {
     for (Conn connection : live().filter(each -> now < each.astrayUntil).toList()) {
+      connection.endpoint.forgetIp();
       connection.fail("reset, because the address has led to another node", now);
       if (!connection.endpoint.further) {
         connection.endpoint.demand(now);

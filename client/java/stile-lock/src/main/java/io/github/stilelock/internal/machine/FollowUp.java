@@ -16,7 +16,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
   private record Failure(int turn, boolean redirected) {}
 
   final String profile;
-  private final Map<Address, Failure> failures = new HashMap<>();
+  private final Map<Endpoint, Failure> failures = new HashMap<>();
   private int turns;
   private @Nullable Endpoint redirect;
   private @Nullable Conn queuedAt;
@@ -53,7 +53,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
     return queuedAt;
   }
 
-  /** Returns the connection whose address has not failed the call, or did so longest ago. */
+  /** Returns the connection whose endpoint has not failed the call, or did so longest ago. */
   private @Nullable Conn choose(@Nullable Conn origin, long now) {
     Conn best = serves(origin) ? origin : null;
     if (best == null || lastTurn(best.endpoint) > 0) {
@@ -80,7 +80,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
   }
 
   private int lastTurn(Endpoint endpoint) {
-    Failure failure = failures.get(endpoint.address);
+    Failure failure = failures.get(endpoint);
     return failure == null ? 0 : failure.turn();
   }
 
@@ -92,7 +92,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
 
   /** The connection of a request was lost, or is silent. */
   final void unanswered(Pending request) {
-    failures.put(request.connection.endpoint.address, new Failure(++turns, false));
+    failures.put(request.connection.endpoint, new Failure(++turns, false));
   }
 
   /** Whether the server did nothing, and the call should try again. */
@@ -103,9 +103,9 @@ abstract class FollowUp extends Call<@Nullable Void> {
   /** Steers the next request away from a server that declined. Returns whether it has a lead. */
   final boolean declined(Pending request, Answer answer, long now) {
     boolean moved = answer.op() == 'M';
-    failures.put(request.connection.endpoint.address, new Failure(++turns, moved));
+    failures.put(request.connection.endpoint, new Failure(++turns, moved));
     redirect = moved ? machine.pool.redirect.follow(request.connection, answer, now) : null;
-    Failure earlier = redirect == null ? null : failures.get(redirect.address);
+    Failure earlier = redirect == null ? null : failures.get(redirect);
     if (earlier != null && earlier.redirected()) {
       redirect = null; // Two nodes that name each other must not keep the call from a third.
     }

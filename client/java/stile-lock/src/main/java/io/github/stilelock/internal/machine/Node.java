@@ -11,6 +11,9 @@ public final class Node {
   /** Whether the user gave the address, as opposed to a redirect. */
   public final boolean listed;
 
+  /** Whether a dial begins with the IP address that was connected last. A worker reads it. */
+  public volatile boolean prefersLastIp = true;
+
   final List<Endpoint> endpoints = new ArrayList<>();
   final Further further = new Further(this);
   private final Machine machine;
@@ -37,6 +40,7 @@ public final class Node {
   }
 
   void connected() {
+    prefersLastIp = true;
     further.connected();
     lastWarning = "";
   }

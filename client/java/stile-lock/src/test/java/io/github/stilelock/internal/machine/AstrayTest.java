@@ -101,6 +101,48 @@ class AstrayTest {
   }
 
   @Test
+  void connectionStaysIfAnotherLeadsToTheNamedNode() {
+    start(3);
+    mislead(first, second);
+    mislead(second, first);
+    refuse(first, "E %s no-active"); // As for a moment in a handoff.
+    world.run(4000);
+    acquire("door", Wire.NO_LIMIT);
+    world.run(11_000);
+    assertThat(dialsOfFirst()).isEqualTo(2);
+  }
+
+  @Test
+  void renewalAsksBothConnectionsOfASingleAddress() {
+    start(1);
+    world.leadsTo.put(first.address, second);
+    first.connections.get(1).fail("connection reset", world.now);
+    world.run(4000);
+    Acquire acquire = world.start(new Terms("door", Wire.NO_LIMIT, 6000, 1, true, false));
+    world.run(100);
+    world.servers.get(2).crash();
+    refuse(first, "M %s " + world.servers.get(2).address);
+    second.recover();
+    world.run(60_000);
+    var release = world.release(acquire.result.getNow(null));
+    world.run(1000);
+    assertThat(release).isCompleted();
+  }
+
+  @Test
+  void wrongIpAddressIsNotPreferred() {
+    start(3);
+    mislead(first, second);
+    world.run(7000);
+    Node node = world.machine.pool.endpoints.get(0).node;
+    assertThat(node.prefersLastIp).isTrue();
+    world.lookupMillis = 1000;
+    acquire("door", Wire.NO_LIMIT);
+    world.run(500);
+    assertThat(node.prefersLastIp).isFalse();
+  }
+
+  @Test
   void connectionToTheRightNodeStaysInAnOutage() {
     start(3);
     refuse(first, "E %s no-active");
