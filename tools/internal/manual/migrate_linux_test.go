@@ -3,6 +3,7 @@ package manual
 import (
 	"syscall"
 	"testing"
+	"time"
 )
 
 // The server of these tests notes that it has started.
@@ -22,6 +23,13 @@ func testMigration(t *testing.T, programs string) {
 		second := m.start(t, start)
 		m.awaitWaiter(t)
 		first.send(t, how)
+		if !how.toGroup {
+			// A shell without a trap would end now, or as a container's first process would ignore the signal.
+			time.Sleep(100 * time.Millisecond)
+			if len(first.ended) > 0 {
+				t.Fatal("the script has ended during its migration")
+			}
+		}
 		m.endStall(t)
 		stopped := first.wait(t)
 		started := second.wait(t)
