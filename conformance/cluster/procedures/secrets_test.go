@@ -25,11 +25,11 @@ func (r rotation) follow(t *testing.T, mode string) *cluster {
 			c.awaitReload("accepted=2", func() { c.giveNodes(r.file, newSecret+"\n"+oldSecret) })
 			until(t, c.checkStatus)
 		}},
-		{"Give the clients the new secret. A client that is configured with a secret file rereads the file for each new connection.", func() {
+		{"Give the clients the new secret.", func() {
 			c.giveClients(r.file, newSecret)
 			until(t, c.checkStatus)
 		}},
-		{"Restart all other clients. Without `admin-secret-file`, Prometheus may be using the client secret too.", func() {
+		{"Restart each client that is not configured with a secret file. Without `admin-secret-file`, Prometheus may be using the client secret too.", func() {
 			if r.file == c.clientFile {
 				c.restartClients(readsFilesOnce)
 			}
