@@ -3,9 +3,9 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -17,8 +17,7 @@ const maxKeys = 1000
 // many goroutines.
 type Locks struct {
 	c      *Client
-	keys   []string         // ascending
-	grants []*machine.Grant // of keys
+	grants []*machine.Grant // ascending by key
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -40,13 +39,12 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireO
 		return ls, err
 	}
 	took := time.Since(began)
-	e, failed := errors.AsType[*Error](err)
-	if failed {
-		c.reportWait(ctx, e.Key, nil, err, took)
+	if err != nil {
+		c.reportWait(ctx, nil, err, took)
 		return nil, err
 	}
 	for _, g := range ls.grants {
-		c.reportWait(ctx, g.Key(), lockOf(g), nil, took)
+		c.reportWait(ctx, lockOf(g), nil, took)
 	}
 	return ls, nil
 }
@@ -73,7 +71,7 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Lock
 	if result.Err != nil {
 		return nil, result.Err
 	}
-	ls := &Locks{c: c, keys: keys, grants: result.Grants}
+	ls := &Locks{c: c, grants: result.Grants}
 	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
 	ls.attach(ls.cancel)
 	return ls, nil
@@ -111,7 +109,7 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 // Lock returns the lock of one key, which has its token; nil for a key that is not
 // among them.
 func (ls *Locks) Lock(key string) *Lock {
-	i, isFound := slices.BinarySearch(ls.keys, key)
+	i, isFound := slices.BinarySearchFunc(ls.grants, key, func(g *machine.Grant, key string) int { return strings.Compare(g.Key(), key) })
 	if !isFound {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/driver"
@@ -38,7 +39,7 @@ type Client struct {
 // The error is an [*Error] that wraps [ErrInvalid] for an address or an
 // option that cannot be used, or the context's error if ctx ends first.
 func Dial(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
-	return dialWith(ctx, addrs, newConfig(opts))
+	return dialWith(ctx, strings.Clone(addrs), newConfig(opts))
 }
 
 func dialWith(ctx context.Context, addrs string, cfg config) (*Client, error) {

@@ -22,7 +22,8 @@
 // what waits on a lost connection to the next, and follows redirects. While any
 // server answers, an acquire rides out a failover by itself: see [RetryFor].
 // Up to 100,000 calls may wait at once; the client opens further connections while
-// it needs them.
+// it needs them. It copies the strings that it keeps, so a key may come from a buffer that
+// a web framework reuses after the call.
 //
 // Locks are not re-entrant: a second acquire of a key waits for the first
 // one's release, also within one client. A lock ends with its lease, whatever

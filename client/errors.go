@@ -277,9 +277,9 @@ func addrErrorsOf(all []machine.AddrError) []AddrError {
 	return converted
 }
 
-// notDone returns the error of a call for which nothing was sent.
+// notDone returns the error of a call for which nothing was sent. It copies the key, because the error outlives the call.
 func notDone(op, key string, reason error) error {
-	return &Error{Op: op, Key: key, Outcome: DidNotHappen, Err: reason}
+	return &Error{Op: op, Key: strings.Clone(key), Outcome: DidNotHappen, Err: reason}
 }
 
 // renamed makes the error of one step of a call that of the call.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"runtime/debug"
 	"strconv"
@@ -48,7 +49,8 @@ type Event struct {
 
 // OnEvent has the client call f for waits, holds, losses and reconnects, for metrics and traces;
 // examples/telemetry has an f for OpenTelemetry. ctx has the values of the call that asked for the
-// lock, so that a span finds its parent. It may have ended.
+// lock, so that a span finds its parent. It may have ended. If a lock outlives a web handler, don't ask for it with a
+// context that the framework reuses, because f would get the values of another request.
 //
 // The events of one lock come in order, others also at the same time. f runs in the caller's
 // goroutine or in one of its own. If f blocks, it delays that caller and the later events of that lock,
@@ -85,14 +87,18 @@ func (c *Client) acquireTraced(ctx context.Context, key string, p params) (*Lock
 	}
 	began := time.Now()
 	l, err := c.acquire(ctx, key, p)
-	c.reportWait(ctx, key, l, err, time.Since(began))
+	c.reportWait(ctx, l, err, time.Since(began))
 	return l, err
 }
 
 // reportWait reports the end of a call, and from now on what becomes of its lock.
-func (c *Client) reportWait(ctx context.Context, key string, l *Lock, err error, took time.Duration) {
-	e := Event{Kind: EventWait, Key: key, Duration: took, Err: err}
-	if l != nil {
+func (c *Client) reportWait(ctx context.Context, l *Lock, err error, took time.Duration) {
+	e := Event{Kind: EventWait, Duration: took, Err: err}
+	failure, failed := errors.AsType[*Error](err)
+	if failed {
+		e.Key = failure.Key
+	} else {
+		e.Key = l.Key()
 		e.Token = l.Token()
 		defer l.observe(ctx)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -65,6 +66,7 @@ func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
 // [errors.ErrUnsupported] from a single server without values, or one that a
 // refused secret caused.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error] {
+	key = strings.Clone(key) // the loop may begin after the call
 	return func(yield func(*Holder, error) bool) {
 		var after uint64
 		wait := protocol.NoQueue

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -42,6 +43,7 @@ const leadPauseUnserved = 3 * time.Second
 // A leader that others have to find gives its address as [Value]; they follow it
 // with [Client.Watch]. If a cluster has no values yet, Lead waits until it has them.
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
+	key = strings.Clone(key) // errors and log lines outlive the call
 	p := newParams(opts)
 	p.Wait, p.IsQuiet = 0, true
 	var warning valuesWarning

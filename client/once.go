@@ -99,6 +99,7 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 // machine may repeat it within the period. The call sends the record until the lease ends,
 // also after ctx has ended. If fn releases its own lock, the period stays open, with a warning.
 func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
+	key = strings.Clone(key) // errors and log lines outlive the call
 	called := time.Now()
 	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))

@@ -67,6 +67,7 @@ var errBadSecret = fmt.Errorf("%w: a secret is 1 to 255 bytes, each above 0x20 a
 // 0x20 and not 0x7F. Without TLS it goes only to addresses that were given to
 // [Dial], never to one that a redirect named.
 func Secret(secret string) Option {
+	secret = strings.Clone(secret)
 	return func(c *config) {
 		c.secret, c.secretFile = secret, ""
 		if !protocol.ValidSecret([]byte(secret)) {
@@ -89,6 +90,7 @@ func Credentials(f func(ctx context.Context) (secret string, cfg *tls.Config, er
 // Name is how the client appears to people who look at the server: 1 to 64
 // bytes, each above 0x20 and not 0x7F. The default is program@host:pid.
 func Name(name string) Option {
+	name = strings.Clone(name)
 	return func(c *config) {
 		c.name, c.named = name, true
 		if !protocol.ValidName([]byte(name)) {
@@ -180,7 +182,7 @@ func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, e
 	if err == nil && secret != "" && !protocol.ValidSecret([]byte(secret)) {
 		err = errBadSecret
 	}
-	return secret, cfg, err
+	return strings.Clone(secret), cfg, err
 }
 
 func newConfig(opts []Option) config {
@@ -304,7 +306,9 @@ func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
 //
 // Servers without the profile "value" keep none: the error is
 // [errors.ErrUnsupported], and nothing was taken.
-func Value(value string) AcquireOption { return AcquireOption{kind: optValue, value: value} }
+func Value(value string) AcquireOption {
+	return AcquireOption{kind: optValue, value: strings.Clone(value)}
+}
 
 // params is what the options of an acquire say.
 type params struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/stile-lock/stile/client/internal/machine"
 )
@@ -56,6 +57,7 @@ func (l *Lock) warnOfLateRelease() {
 // [ErrClosed]. Of [ErrNotHeld] with the outcome [MayHaveHappened] nobody
 // can say whether an earlier copy of the same release ended the grant.
 func (c *Client) Release(ctx context.Context, key string, token uint64) error {
+	key = strings.Clone(key) // the release may outlive the call
 	err := checkGrant(key, token)
 	if err != nil {
 		return notDone("release", key, err)

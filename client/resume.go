@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -47,6 +48,7 @@ func (l *Lock) Detach() (key string, token uint64) {
 // [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
 // those whose outcome is [MayHaveHappened] the lease may have been changed.
 func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...AcquireOption) (*Lock, error) {
+	key = strings.Clone(key) // the lock outlives the call
 	p := c.paramsOf(opts)
 	err := joined(checkGrant(key, token), p.check())
 	if err != nil {
@@ -101,6 +103,7 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 //
 // Deprecated: Call [Client.Resume], which renews the lock and lets only one caller have it.
 func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
+	key = strings.Clone(key) // the lock outlives the call
 	err := checkGrant(key, token)
 	if err != nil {
 		return nil, notDone("keep", key, err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -17,6 +18,7 @@ const secretFileTop = 64 << 10
 // [Dial] fails if it can't be read. It is read again for each connection, so the
 // secret can change while the program runs; that rules out a pipe.
 func SecretFile(name string) Option {
+	name = strings.Clone(name)
 	return func(c *config) {
 		c.secretFile = name
 		if _, err := ReadSecretFile(name); err != nil {

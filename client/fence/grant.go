@@ -51,11 +51,11 @@ func (g grant) Token() uint64 { return g.token }
 func (g grant) Shared() bool  { return g.shared }
 
 // NewGrant makes a Grant from the key and the token of one lock.
-func NewGrant(key string, token uint64) Grant { return grant{key, token, false} }
+func NewGrant(key string, token uint64) Grant { return grant{strings.Clone(key), token, false} }
 
 // NewShare is [NewGrant] for a key that others may hold at the same time, as with
 // client.Share, client.Shared, or `stile lock --share`.
-func NewShare(key string, token uint64) Grant { return grant{key, token, true} }
+func NewShare(key string, token uint64) Grant { return grant{strings.Clone(key), token, true} }
 
 // ErrInvalid reports a nil grant, the token 0, or a key that the protocol can't
 // carry.
@@ -106,7 +106,7 @@ func ParseGrant(text string) (Grant, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q is not percent-encoded, in %q", ErrInvalid, escaped, text)
 	}
-	g := grant{key, token, shared}
+	g := grant{strings.Clone(key), token, shared}
 	if err := Validate(g); err != nil {
 		return nil, err
 	}

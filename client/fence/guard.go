@@ -3,6 +3,7 @@ package fence
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 )
 
@@ -85,7 +86,7 @@ func (g *Guard) Do(ctx context.Context, grant Keyed, write func() error) error {
 	}
 	defer end()
 	if token < s.token {
-		return &StaleError{Key: key, Token: token, Seen: s.token, Forgotten: !s.known}
+		return &StaleError{Key: s.key, Token: token, Seen: s.token, Forgotten: !s.known}
 	}
 	if !shared {
 		s.token, s.known = token, true
@@ -156,8 +157,8 @@ func (g *Guard) enter(key string, shared bool) *seen {
 	switch {
 	case s == nil:
 		// If the key was evicted, its token was at most the floor.
-		s = &seen{key: key, turn: make(chan struct{}, 1), token: g.floor}
-		g.keys[key] = s
+		s = &seen{key: strings.Clone(key), turn: make(chan struct{}, 1), token: g.floor}
+		g.keys[s.key] = s
 	case s.users == 0:
 		s.next.prev, s.prev.next = s.prev, s.next
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +37,8 @@ type term struct {
 // NewElector campaigns for key in the background, until [Elector.Close].
 // [client.Lease] among opts sets how long no job runs after the leader crashes.
 func NewElector(locks *client.Client, key string, opts ...client.AcquireOption) *Elector {
+	key = strings.Clone(key) // the campaign outlives the call
+	opts = slices.Clone(opts)
 	ctx, resign := context.WithCancel(context.Background())
 	first, decide := context.WithTimeout(context.Background(), firstElection)
 	e := &Elector{locks: locks, decided: first.Done(), resign: resign, stopped: make(chan struct{})}

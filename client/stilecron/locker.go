@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -53,7 +55,7 @@ type Locker struct {
 // If a machine crashes during a run, its lock ends with the lease instead, which
 // [client.Lease] among opts sets.
 func NewLocker(locks *client.Client, prefix string, atLeast time.Duration, opts ...client.AcquireOption) *Locker {
-	return &Locker{locks: locks, prefix: prefix, atLeast: atLeast, opts: opts}
+	return &Locker{locks: locks, prefix: strings.Clone(prefix), atLeast: atLeast, opts: slices.Clone(opts)}
 }
 
 // Lock locks a job without queueing. It returns [ErrLocked], or an error of

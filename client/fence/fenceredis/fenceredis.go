@@ -81,7 +81,7 @@ func (g *Guard) WithPrefix(prefix string) *Guard {
 	if strings.Contains(prefix, "{") {
 		panic(fmt.Sprintf("fenceredis: the prefix %q has a {, which is for the key that follows", prefix))
 	}
-	return &Guard{eval: g.eval, prefix: prefix}
+	return &Guard{eval: g.eval, prefix: strings.Clone(prefix)}
 }
 
 // KeyOf returns the name under which the greatest token of a lock's key is

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -107,20 +108,21 @@ func (m *Machine) newAcquire(call *Call, key string, options *Options, q *query)
 		refusal = ErrTooManyCalls
 	}
 	if refusal != nil {
-		m.finish(call, &Failure{Op: "acquire", Key: key, Outcome: DidNotHappen, Reason: refusal})
+		m.finish(call, &Failure{Op: "acquire", Key: strings.Clone(key), Outcome: DidNotHappen, Reason: refusal})
 		return nil
 	}
 	if call.acquire == nil {
 		call.acquire = new(acquire)
 	}
 	a := call.acquire
-	*a = acquire{m: m, call: call, key: key, Options: *options, query: q, began: m.now, search: search{tried: a.search.tried}}
+	state := m.keys.use(key)
+	*a = acquire{m: m, call: call, key: state.key, Options: *options, query: q, began: m.now, search: search{tried: a.search.tried}}
 	a.Lease = a.Lease.Truncate(time.Millisecond)
 	a.search.unservedSince = m.now
 	a.search.clearRound(m)
 	call.operation = a
 	m.acquires.all.push(&a.link, a)
-	a.keyState = m.keys.use(key)
+	a.keyState = state
 	if q == nil {
 		a.keyState.calls.push(&a.keyLink, a)
 		m.longWaits.watch(a)

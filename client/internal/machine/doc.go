@@ -4,6 +4,8 @@
 // any number of inputs, and [Machine.Settle]. Only one goroutine at a time may use a machine and
 // anything that belongs to it.
 //
+// The machine copies the keys of acquires and queries. It keeps all other strings as they are, so the API copies those.
+//
 // Three kinds of operation send requests. An acquire becomes a [Grant], a keep extends that, and
 // the delivery of a release ends it. Each of them owns its requests, and hears what became of them.
 //

@@ -1,6 +1,10 @@
 package machine
 
-import "github.com/stile-lock/stile/protocol"
+import (
+	"strings"
+
+	"github.com/stile-lock/stile/protocol"
+)
 
 // keyState has all that the client has for one key, so that an acquire and its release look the key up only once each.
 type keyState struct {
@@ -54,13 +58,16 @@ func (s *keyState) queueFor(r *request) *queue {
 	return s.queues[len(s.queues)-1]
 }
 
-// keyStates has the state of each key that is in use. It reuses states, so that it allocates nothing.
+// keyStates has the state of each key that is in use. It reuses states, so that it allocates only the copy of a key
+// that differs from the last one.
 type keyStates struct {
 	of      map[string]*keyState
 	touched list[keyState] // in this step, and perhaps empty
 	free    list[keyState]
 }
 
+// use returns a state with the machine's own copy of key. The state outlives the call, and the caller may then overwrite
+// the bytes of its string, as the web framework Fiber does.
 func (ks *keyStates) use(key string) *keyState {
 	s := ks.of[key]
 	if s != nil {
@@ -71,8 +78,10 @@ func (ks *keyStates) use(key string) *keyState {
 	} else {
 		s = new(keyState)
 	}
-	s.key = key
-	ks.of[key] = s
+	if s.key != key {
+		s.key = strings.Clone(key)
+	}
+	ks.of[s.key] = s
 	return s
 }
 
