@@ -4,10 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unsafe"
@@ -81,27 +84,44 @@ func TestLocksOutliveTheMemoryOfTheirKeys(t *testing.T) {
 	})
 }
 
-// The first caller has returned, while the state of its key serves the second one.
-func TestAWaiterDoesNotDependOnTheKeyOfAnotherCaller(t *testing.T) {
-	virtual(t, func(w *world) {
-		w.nodeServer("n0:5625", newNode())
-		c := w.client("n0:5625")
-		var memory lender
-		second := make(chan error)
-		check(t, c.Do(bg, memory.lend("k"), func(context.Context, *Lock) error {
-			go func() {
-				second <- c.Do(bg, "k", func(context.Context, *Lock) error {
-					time.Sleep(time.Second)
-					_, err := c.TryAcquire(bg, "x")
-					return err
+// The state of a key outlives the call that has made it, while other callers wait for that key.
+func TestCallersThatReuseTheirBuffersExcludeEachOther(t *testing.T) {
+	for _, opts := range [][]Option{nil, {FastRelease()}} {
+		virtual(t, func(w *world) {
+			d := newNode()
+			w.nodeServer("n0:5625", d)
+			c := w.client("n0:5625", opts...)
+			var holders [2]atomic.Int32
+			var callers sync.WaitGroup
+			for caller := range uint64(4) {
+				callers.Go(func() {
+					random := rand.New(rand.NewPCG(caller, 0))
+					buffer := make([]byte, 1)
+					for range 50 {
+						order := random.IntN(2)
+						buffer[0] = "ab"[order]
+						err := c.Do(bg, unsafe.String(&buffer[0], 1), func(context.Context, *Lock) error {
+							defer holders[order].Add(-1)
+							if holders[order].Add(1) > 1 {
+								return errors.New("two holders")
+							}
+							time.Sleep(time.Millisecond)
+							return nil
+						}, Wait(time.Second))
+						if err != nil {
+							t.Error(err)
+							return
+						}
+					}
 				})
-			}()
+			}
+			callers.Wait()
 			time.Sleep(time.Second)
-			return nil
-		}))
-		memory.overwrite()
-		check(t, <-second)
-	})
+			if held, _ := d.left(); held != 0 || len(w.servers[0].openings()) != 2 {
+				t.Errorf("%d keys are held, and the client has dialled at %v ms", held, w.servers[0].openings())
+			}
+		})
+	}
 }
 
 func TestWhatIsSentAfterACallHasItsKey(t *testing.T) {
