@@ -138,7 +138,8 @@ func (ls *Locks) Keep(ctx context.Context, lease time.Duration) error {
 	return nil
 }
 
-// Release is [Lock.Release] for all locks at once. It returns their errors, joined.
+// Release is [Lock.Release] for all locks at once. It returns their errors, joined. If any lock was
+// lost, the error does not match [ErrUndelivered].
 func (ls *Locks) Release(ctx context.Context) error { return ls.release(ctx, false) }
 
 func (ls *Locks) release(ctx context.Context, mayBeFast bool) error {

@@ -16,8 +16,8 @@ import (
 //
 // Do returns the error of Acquire without calling fn; else fn's error as it
 // is, joined with the error of the release if that failed. A lease that was lost while fn ran shows
-// as [ErrNotHeld] if a server answers the release. In an outage the error is [ErrUndelivered]
-// whether the lease was lost or not, so only the context of fn tells. The release does not end with
+// as [ErrNotHeld], also in an outage. [ErrUndelivered] means that the lock was held until fn had returned,
+// and that no server has confirmed the release. The release does not end with
 // ctx. A server that does not speak keep cannot renew: there fn has as long
 // as the lease. See also [FastRelease].
 func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) error {

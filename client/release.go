@@ -15,8 +15,8 @@ import (
 // While no server can be reached it is tried every 200 ms for 5 s, then the
 // error is [ErrUndelivered]: the release may have happened, and if not, the
 // client sends it again when a server is back within the lease. [ErrNotHeld] means that the lock was not held any
-// more; it may also match [ErrLeaseLost]. In an outage, the release of a lost lock also gives
-// ErrUndelivered, so only [Lock.Context] tells of that loss. If ctx ends, the call ends with its
+// more; it may also match [ErrLeaseLost]. In an outage, a lock that was lost before the call gives
+// ErrLeaseLost, and not ErrUndelivered. If ctx ends, the call ends with its
 // error while the release goes on in the background. Other errors are [ErrClosed] and a
 // [*ServerError].
 //

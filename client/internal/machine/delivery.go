@@ -310,6 +310,7 @@ func (d *delivery) end(reason error, outcome Outcome) {
 	d.isDone = true
 	d.stopSending()
 	d.removeUnawaited()
+	needsAddrs := reason == ErrUndelivered && (d.grant != nil || d.callers.len > 0)
 	if d.grant != nil {
 		reason = d.grant.released(reason)
 	}
@@ -320,7 +321,7 @@ func (d *delivery) end(reason error, outcome Outcome) {
 	if reason != nil {
 		d.failure = &Failure{Op: "release", Key: d.key, Outcome: outcome, Reason: reason}
 	}
-	if reason == ErrUndelivered && (d.grant != nil || d.callers.len > 0) {
+	if needsAddrs {
 		d.failure.Addrs = m.Addrs()
 	}
 	if reason != nil && d.grant != nil {

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -69,9 +70,16 @@ func (r *releases) oneEnded() {
 			errs = append(errs, r.m.errorOf(one.failure))
 		}
 	}
+	// A program that forgives an undelivered release must not go on if another of its locks was lost.
+	if slices.ContainsFunc(errs, isLoss) {
+		errs = slices.DeleteFunc(errs, isUndelivered)
+	}
 	r.call.Err = errors.Join(errs...)
 	r.m.finish(r.call, nil)
 }
+
+func isLoss(err error) bool        { return errors.Is(err, ErrNotHeld) }
+func isUndelivered(err error) bool { return errors.Is(err, ErrUndelivered) }
 
 func (r *releases) abandon(_ *Call, reason error) {
 	for i := range r.each {
@@ -191,9 +199,13 @@ func (g *Grant) released(reason error) error {
 		g.claim.releaseClaim() // no sooner, or the next caller could still renew the lock
 	}
 	// The count ends before the lease, so the release of a lost lock may succeed. But the work has outlasted the
-	// lock, whatever the server says (SPEC.md 13.28).
-	if (reason == nil && g.state == grantLost) || (isNotHeld && g.isRevoked) {
+	// lock, whatever the server says, and also if none answers (SPEC.md 13.28, 13.32).
+	hidesLoss := reason == nil || reason == ErrUndelivered
+	switch {
+	case hidesLoss && g.state == grantLost, isNotHeld && g.isRevoked:
 		return g.cause
+	case reason == ErrUndelivered && g.release.began >= g.expires:
+		return ErrLeaseLost // nobody has watched the lease, so its end went unnoticed
 	}
 	return reason
 }
