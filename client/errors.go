@@ -56,8 +56,8 @@ var (
 	ErrNoActive error = machine.Reason("no active server known")
 
 	// ErrUndelivered: no server confirmed a release, a [Client.Resume] or a [Client.Adopt] within five
-	// seconds. It may have happened. The release of a [Lock] is still sent until its lease ends, or
-	// the client is closed.
+	// seconds, or a Resume within a longer [RetryFor]. It may have happened. The release of a [Lock] is still
+	// sent until its lease ends, or the client is closed.
 	ErrUndelivered error = machine.Reason("not confirmed by any server within 5 seconds")
 
 	// ErrForbidden matches the [*ServerError] for a key or a request that the client's
@@ -189,11 +189,11 @@ func (e *Error) Error() string {
 		fmt.Fprintf(&b, " %q", e.Key)
 	}
 	b.WriteString(": ")
-	b.WriteString(e.Err.Error())
+	b.WriteString(e.reason())
 	if errors.Is(e.Err, ErrNoConnection) && slices.ContainsFunc(e.Addrs, AddrError.refusesSecret) {
 		b.WriteString(": the secret is missing or wrong")
 	}
-	lease := e.lostLease()
+	lease := lostLeases.of(e)
 	if lease > 0 {
 		fmt.Fprintf(&b, " (the lease was %v)", lease)
 	}
@@ -215,6 +215,15 @@ func (e *Error) Error() string {
 		b.WriteString("; it may have happened")
 	}
 	return b.String()
+}
+
+// reason is the text of Err, with the time for which a resume has really asked.
+func (e *Error) reason() string {
+	limit := resumeLimits.of(e)
+	if limit == 0 {
+		return e.Err.Error()
+	}
+	return strings.Replace(e.Err.Error(), "within 5 seconds", fmt.Sprintf("within %g seconds", limit.Seconds()), 1)
 }
 
 // Unwrap returns the reason.
@@ -259,7 +268,7 @@ func newServerError(a *protocol.Answer) error {
 
 func newError(f *machine.Failure) error {
 	e := &Error{Op: f.Op, Key: f.Key, Outcome: Outcome(f.Outcome), Err: f.Reason, Unserved: f.Unserved, Addrs: addrErrorsOf(f.Addrs)}
-	e.setLostLease(f.LostLease)
+	lostLeases.set(e, f.LostLease)
 	if f.Holding != nil {
 		e.Held = true
 		e.By = f.Holding.By

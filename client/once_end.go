@@ -90,7 +90,7 @@ func (o *once) keepForThePeriod(l *Lock, left time.Duration) error {
 func (o *once) notRecorded(err error) error {
 	original := err.(*Error)
 	e := *original
-	e.setLostLease(original.lostLease())
+	lostLeases.set(&e, lostLeases.of(original))
 	e.Op, e.Err = "once", fmt.Errorf("%w: %w", ErrNotRecorded, e.Err)
 	return &e
 }

@@ -126,7 +126,7 @@ func Logger(log *slog.Logger) Option {
 // An acquire that stood in the queue for more than 3 seconds has all of d again
 // when it loses its place. Where all servers refuse the secret it ends at
 // once. It does not lengthen [Client.TryAcquire], which has 200 ms in all, nor the 5 seconds of a
-// release or of [Client.Resume].
+// release. [Client.Resume] looks for a server for d, or for 5 seconds if that is longer.
 func RetryFor(d time.Duration) Option {
 	return func(c *config) {
 		c.retryFor, c.retryUnreachable = d, true

@@ -43,7 +43,7 @@ func (l *Lock) Detach() (key string, token uint64) {
 // has the Lock of the acquire, Resume detaches that Lock.
 //
 // The other errors are [ErrNotHeld] when the server knows no such grant (any more),
-// [ErrUndelivered] when no server answered within five seconds,
+// [ErrUndelivered] when no server answered within five seconds or a longer [RetryFor],
 // [errors.ErrUnsupported] when no server speaks keep, [ErrBadKey],
 // [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
 // those whose outcome is [MayHaveHappened] the lease may have been changed.
@@ -67,9 +67,13 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 	return l, nil
 }
 
-// acquireClaim asks until a server has served the wait, for as long as a release is tried.
+// acquireClaim asks until a server has served the wait, for 5 s or a longer RetryFor (SPEC.md 13.22).
 func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Duration) (*Lock, error) {
-	giveUpAt := time.Now().Add(machine.DeliverFor)
+	limit := machine.DeliverFor
+	if c.cfg.retryUnreachable { // the user has set RetryFor
+		limit = max(limit, c.cfg.retryFor)
+	}
+	giveUpAt := time.Now().Add(limit)
 	for {
 		claim, err := c.acquire(ctx, key, params{Options: machine.Options{Wait: claimWait, Lease: lease, Renews: true, IsInternal: true}})
 		e, failed := errors.AsType[*Error](err)
@@ -85,7 +89,9 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 		}
 		c.pause(ctx, min(machine.ResendEvery, time.Until(giveUpAt)))
 		if !time.Now().Before(giveUpAt) {
-			return nil, &Error{Outcome: DidNotHappen, Err: ErrUndelivered, Addrs: e.Addrs}
+			failure := &Error{Outcome: DidNotHappen, Err: ErrUndelivered, Addrs: e.Addrs}
+			resumeLimits.set(failure, limit)
+			return nil, failure
 		}
 	}
 }

@@ -323,3 +323,30 @@ func TestResumeUnderFaults(t *testing.T) {
 		}
 	})
 }
+
+func TestResumeObeysALongerRetryFor(t *testing.T) {
+	for _, test := range []struct {
+		retryFor, outage time.Duration
+		says             string // "" for a success
+		ms               int64
+	}{
+		{30 * time.Second, 9 * time.Second, "", 9000},
+		{30 * time.Second, time.Minute, "not confirmed by any server within 30 seconds", 30_000},
+		{7500 * time.Millisecond, time.Minute, "not confirmed by any server within 7.5 seconds", 7500},
+		{time.Second, time.Minute, "not confirmed by any server within 5 seconds", 5000},
+	} {
+		virtual(t, func(w *world) {
+			s := w.nodeServer("n0:5625", newNode(), values)
+			c := w.client("n0:5625", RetryFor(test.retryFor))
+			key, token := w.must(c, "k").Detach()
+			s.stop()
+			defer time.AfterFunc(test.outage, s.listen).Stop()
+			_, err := c.Resume(bg, key, token)
+			e, failed := errors.AsType[*Error](err)
+			isRight := err == nil && test.says == "" || failed && e.Err == ErrUndelivered && test.says != "" && strings.Contains(e.Error(), test.says)
+			if !isRight || w.ms() < test.ms || w.ms() > test.ms+1000 {
+				t.Errorf("%+v: %v, after %d ms", test, err, w.ms())
+			}
+		})
+	}
+}
