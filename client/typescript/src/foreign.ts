@@ -87,6 +87,23 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 	};
 }
 
+const followers = new WeakMap<AbortSignal, AbortSignal>();
+
+/**
+ * Like `onAbort`, but the listener runs after all listeners of the signal, and none of those can stop it. Only a signal of
+ * AbortSignal.any is aborted in that order. It leaves a note in its source for good, so all calls share one.
+ */
+export function afterAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+	// AbortSignal.any can't follow a polyfill, and may be missing under Jest's jsdom.
+	const canBeFollowed = signal instanceof AbortSignal && "any" in AbortSignal;
+	if (!canBeFollowed) {
+		return onAbort(signal, listener);
+	}
+	const follower = followers.get(signal) ?? AbortSignal.any([signal]);
+	followers.set(signal, follower);
+	return onAbort(follower, listener);
+}
+
 /**
  * Runs a step with a signal that is aborted as soon as one of the sources is. Of several reasons, the first source's wins.
  * AbortSignal.any would leave a note in each source for good, in Node.js 20 and 22.
@@ -94,6 +111,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 export async function withAnySignal<T>(
 	sources: readonly (AbortSignal | undefined)[],
 	step: (signal: AbortSignal) => Promise<T>,
+	listen: typeof onAbort = onAbort,
 ): Promise<T> {
 	const any = new AbortController();
 	const check = () => {
@@ -103,7 +121,7 @@ export async function withAnySignal<T>(
 		}
 	};
 	check();
-	const unlisteners = sources.map((source) => onAbort(source, check));
+	const unlisteners = sources.map((source) => listen(source, check));
 	try {
 		return await step(any.signal);
 	} finally {

@@ -56,6 +56,27 @@ test("a call that has ended leaves nothing in its signal", async () => {
 	assert.deepEqual(kept, { watch: 0, lead: 0, runOnce: 0 });
 });
 
+test("all leaders together leave one note in their signal at most, and no listener", async (t) => {
+	await using server = await startRealServer();
+	await using locks = connect(server.addresses, patient);
+	const { signal } = new AbortController();
+	const any = t.mock.method(AbortSignal, "any");
+	function* lazy(): Generator<void> {}
+	for (let i = 0; i < 10; i++) {
+		// Such work ends the call after one term.
+		await assert.rejects(
+			locks.lead("leader", () => lazy(), { signal }),
+			TypeError,
+		);
+	}
+	assert.ok(keptBy(signal) <= 1);
+	// One is for the client's own signal.
+	assert.ok(any.mock.callCount() <= 2);
+	for (const listened of [signal, ...any.mock.calls.map(({ result }) => result as AbortSignal)]) {
+		assert.equal(getEventListeners(listened, "abort").length, 0);
+	}
+});
+
 test("many calls share one listener, and end with the reason that came first", async () => {
 	await using server = await startRealServer();
 	for (const first of ["signal", "close"]) {
