@@ -14,8 +14,8 @@ import { but, Caller, type Script, serve, World } from "./world.js";
 const CLAIM = "door#resumed-7";
 
 /** Resumes the token 7 of "door", with a lease of 30 seconds. */
-function resume(script: Script, renews = true) {
-	const world = new World(1);
+function resume(script: Script, renews = true, retryForMs?: number) {
+	const world = new World(1, { retryForMs });
 	world.server(1).script = script;
 	const caller = new Caller();
 	const host = {
@@ -79,6 +79,18 @@ test("a wait that no server serves is repeated for 5 seconds, and does not mean 
 		world.run(1000);
 		const isUnserved = caller.error instanceof NotGrantedError && caller.error.unserved && caller.endedAt >= 5000;
 		assert.ok(outage < 5000 ? caller.grant : isUnserved, String(caller.error));
+	}
+});
+
+test("a resume obeys a longer retryForMs", () => {
+	for (const outage of [19_000, 22_000]) {
+		const declines = but("A", () => `E A ${CLAIM} no-active`);
+		const { world, caller } = resume(declines, true, 20_000);
+		world.run(outage);
+		world.server(1).script = serve;
+		world.run(1000);
+		const isUnserved = caller.error instanceof NotGrantedError && caller.endedAt >= 20_000;
+		assert.ok(outage < 20_000 ? caller.grant : isUnserved, String(caller.error));
 	}
 });
 
