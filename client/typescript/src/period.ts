@@ -2,6 +2,7 @@
 import { inspect } from "node:util";
 import { checkOptions, toMs } from "./options.js";
 
+export const PERIOD_OPTIONS = ["every", "zone"];
 const MINUTE = 60_000;
 const DAY = 86_400_000;
 export const CLOCKS_DIFFER_BY = 5000;
@@ -41,7 +42,7 @@ export function periodAt(period: Every, now: number): Period {
 		}
 		return { until: now + ms, leaseMs: ms };
 	}
-	checkOptions(period, ["every", "zone"]);
+	checkOptions(period, PERIOD_OPTIONS);
 	const { every, zone } = period;
 	if (Object.hasOwn(MOST_DAYS, every)) {
 		return calendarPeriodAt(period as CalendarPeriod, now);

@@ -58,7 +58,7 @@ export class RealServer implements AsyncDisposable {
 
 	/** The addresses for `connect`. */
 	get addresses(): readonly string[] {
-		return this.#addresses;
+		return [...this.#addresses];
 	}
 
 	/** @internal */
