@@ -7,8 +7,8 @@ import java.util.Objects;
 import java.util.stream.Stream;
 
 /**
- * Connections whose address has come to mean another node, as after a stale lookup: SPEC.md 13.9.
- * Redirects to such an address lead to the wrong node until the client dials it again.
+ * Connections that stay at a standby, although a new one to the same address may reach the active
+ * node: SPEC.md 13.9. That happens behind a load balancer, and after a stale lookup.
  */
 final class Astray {
   /** How long the evidence of one redirect counts. */
@@ -35,18 +35,19 @@ final class Astray {
         .filter(Objects::nonNull);
   }
 
-  /** Marks the connections to a redirect's address that don't lead to the node which it names. */
+  /** Marks the indirect connections that a redirect has come over, or whose address it names. */
   void mark(Conn sender, Address to, long now) {
     if (live().anyMatch(other -> !other.equals(sender) && to.equals(other.node))) {
       return; // The client has reached that node already.
     }
     for (Conn connection : live().toList()) {
+      Address address = connection.endpoint.address;
       boolean isOld = now >= connection.openedAt + Endpoint.RECONNECT_EVERY;
-      if (!isOld || !connection.endpoint.address.equals(to)) {
-        continue;
-      }
-      boolean isAnotherNode = connection.node != null && !connection.node.equals(to);
-      if (connection.equals(sender) || isAnotherNode) {
+      boolean isSender = connection.equals(sender);
+      boolean isNamed = address.equals(to);
+      boolean isAnotherNode = connection.node != null && !connection.node.equals(address);
+      boolean isIndirect = isAnotherNode || (isSender && isNamed);
+      if (isOld && isIndirect && (isSender || isNamed)) {
         connection.astrayUntil = now + ASTRAY_FOR;
       }
     }

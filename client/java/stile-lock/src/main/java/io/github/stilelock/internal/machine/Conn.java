@@ -47,7 +47,7 @@ public final class Conn {
   /** The address that the server gives as its own, if it has the profile "hello". */
   @Nullable Address node;
 
-  /** Until then the connection is taken to lead to another node than its address means. */
+  /** Until then the connection is reset if no connection serves a call: SPEC.md 13.9. */
   long astrayUntil = Long.MIN_VALUE;
 
   long openedAt;

@@ -32,6 +32,7 @@ final class Redirect {
     from.endpoint.demote(now);
     Address address = requireNonNull(Address.fromWire(redirect.value()));
     machine.pool.astray.mark(from, address, now);
+    promoteSparesAt(address, from);
     Endpoint target = find(address);
     String objection = objection(from, address, target != null);
     lastRedirect = new Received(from.endpoint.address, address, objection);
@@ -50,6 +51,16 @@ final class Redirect {
     }
     target.demand(now);
     return target;
+  }
+
+  /** Behind a load balancer, only the hello tells which spare leads to a node: SPEC.md 13.5. */
+  private void promoteSparesAt(Address node, Conn sender) {
+    for (Endpoint endpoint : endpoints) {
+      Conn connection = endpoint.live();
+      if (connection != null && connection != sender && node.equals(connection.node)) {
+        endpoint.promote();
+      }
+    }
   }
 
   private @Nullable Endpoint find(Address address) {

@@ -195,6 +195,7 @@ final class World {
     private final List<String> received = new ArrayList<>();
     private final Map<Character, BiConsumer<Conn, String>> scripts = new HashMap<>();
     boolean down;
+    boolean dropsDials;
     long frozenUntil;
 
     Server(Address address) {
@@ -234,7 +235,7 @@ final class World {
     private void accept(Conn connection) {
       if (down) {
         connection.fail("connection refused", now);
-      } else if (connection.state() == Conn.State.DIALLING) {
+      } else if (connection.state() == Conn.State.DIALLING && !dropsDials) {
         connections.add(connection);
         connection.established(address, "", now);
       }
