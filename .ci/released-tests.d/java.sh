@@ -28,8 +28,6 @@ released_java() {
     cp -R "$release/client/java/$module/src/test" "$java/$module/src"
   done
   cp -R "$release/client/java/test-support/src" "$java/test-support"
-  # Today's stile-shedlock does not depend on test-support, but the tests of aa8c2a8 do.
-  cp -R "$release/client/java/test-support/src/main/java" "$java/stile-shedlock/src/test"
   # Some tests of the API import an internal class from the package that it had in their release.
   perl -pi -e 's/stilelock\.internal\.\K(?=Address;)/machine./; s/stilelock\.internal\.\K(?=Log;)/driver./' \
     "$java"/stile-lock/src/test/java/io/github/stilelock/*.java

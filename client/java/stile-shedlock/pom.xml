@@ -26,7 +26,7 @@
     </dependency>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
-      <artifactId>stile-testing</artifactId>
+      <artifactId>stile-test-support</artifactId>
       <version>${project.version}</version>
       <scope>test</scope>
     </dependency>

@@ -510,11 +510,12 @@ public final class Stile implements AutoCloseable {
   /**
    * Like {@link #runLocked(String, LockOptions, LockedRunnable)}, but skips the work if the key is
    * busy. It waits for the key only if the options have a wait. Without one, it rides out a
-   * failover like {@link #acquire(String)}: see {@link StileBuilder#retryFor} (SPEC.md 13.25).
+   * failover like {@link #acquire(String)}: see {@link StileBuilder#retryFor} (SPEC.md 13.25). The
+   * call waits for a slow answer, also beyond its wait (SPEC.md 13.7).
    *
    * @return whether the work ran
-   * @throws NotGrantedException if the wait ends before an active server has answered, so that the
-   *     key may be free
+   * @throws NotGrantedException if no active server has answered in time, so that the key may be
+   *     free
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
   public <E extends Exception> boolean runIfFree(
@@ -529,9 +530,8 @@ public final class Stile implements AutoCloseable {
 
   private Optional<StileLock> acquireIfFree(String key, LockOptions options)
       throws InterruptedException {
-    Terms terms = options.blockTerms(key);
     try {
-      return Optional.of(acquire(key, terms.waitMillis() > 0 ? terms : terms.ifFree()));
+      return Optional.of(acquire(key, options.blockTerms(key).ifFree()));
     } catch (NotGrantedException e) {
       return emptyIfTaken(e);
     }
@@ -693,7 +693,7 @@ public final class Stile implements AutoCloseable {
    * machine dies, the next caller tries. A caller that finds the work running waits 5 seconds, or
    * the wait in the options, but at most half of what is left of the period. If the key is still
    * held then, the result is {@link OnceResult.Skipped} or {@link OnceResult.Busy}, and nothing is
-   * thrown.
+   * thrown. Like {@link #runIfFree}, the call waits for a slow answer.
    *
    * <p>With permits, the work runs once for each permit. Then, and with servers that lack records,
    * a caller cannot tell done from running, and gets {@link OnceResult.Busy} for both. Time without

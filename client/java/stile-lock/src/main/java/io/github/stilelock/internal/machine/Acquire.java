@@ -18,7 +18,13 @@ public final class Acquire extends Seeker<Grant> {
   private static final long ANSWER_GRACE = 200 * MILLISECOND;
   private static final int MAX_RESTARTS = 10;
 
+  /** How long after its limit a call that skips work waits for any answer: SPEC.md 13.7. */
+  private static final long SLOW_ANSWER_GRACE = 1200 * MILLISECOND;
+
   private final Timers.Timer limit;
+
+  /** Whether the call skips work and has no wait, so that it waits for a node: SPEC.md 13.7. */
+  private final boolean awaitsNode;
 
   /** When {@link LongWait} asks who is in the way. */
   long warnAt = NEVER;
@@ -59,6 +65,7 @@ public final class Acquire extends Seeker<Grant> {
   public Acquire(Machine machine, Terms terms) {
     super(machine);
     this.terms = terms;
+    this.awaitsNode = terms.skipsWork() && terms.waitMillis() == Wire.NO_QUEUE;
     this.limit = machine.timers.create(this::onLimit);
   }
 
@@ -255,7 +262,7 @@ public final class Acquire extends Seeker<Grant> {
   /** The key may be busy with this call's own grant, which must not make the call skip. */
   @Override
   boolean needsPromptAnswer() {
-    return terms.awaitsNode() && answerLost;
+    return awaitsNode && answerLost;
   }
 
   private void send(Conn connection, long now) {
@@ -369,7 +376,7 @@ public final class Acquire extends Seeker<Grant> {
       proceed(now);
     } else {
       // A node that only holds requests never answers a wait of -1 like this: SPEC.md 13.6.
-      boolean unserved = !terms.awaitsNode() && route.mayHaveBeenHeld(request, now);
+      boolean unserved = !awaitsNode && route.mayHaveBeenHeld(request, now);
       timeOut(unserved, holding, now);
     }
   }
@@ -421,7 +428,9 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   public void silent(Pending request, long now) {
-    if (request == pending && !request.proof.isEmpty()) {
+    // No time is left to ask elsewhere, and a distant node falls silent at each ping: SPEC.md 13.3.
+    boolean awaitsLastAnswer = terms.skipsWork() && !awaitsNode && now >= deadline;
+    if (request == pending && !request.proof.isEmpty() && !awaitsLastAnswer) {
       nonce.stranded.add(request);
       moveOn(request, "silent", now);
     }
@@ -498,18 +507,31 @@ public final class Acquire extends Seeker<Grant> {
       limit.set(deadline + ANSWER_GRACE);
       return;
     }
-    boolean awaitsNode = terms.awaitsNode() && !isBehindWaitingAcquire();
-    // The search ends the call if it finds no node, but not if a node answers only the pings.
-    if (awaitsNode && (pending == null || !route.isOverdue(now))) {
-      limit.set(now + ANSWER_GRACE);
+    boolean mayBeAnswered = awaitsNode || pending != null;
+    boolean awaitsAnswer = terms.skipsWork() && mayBeAnswered && !isBehindWaitingAcquire(now);
+    if (awaitsAnswer && now < givesUpAt()) {
+      limit.set(Math.min(now + ANSWER_GRACE, givesUpAt()));
       return;
     }
     boolean unserved =
-        awaitsNode || !isBehindAnotherAcquire() || (needsPromptAnswer() && !isBehindOwnKey());
+        awaitsAnswer || !isBehindAnotherAcquire() || (needsPromptAnswer() && !isBehindOwnKey());
     if (pending != null) {
       route.unanswered(pending, "no answer in time", now);
     }
     timeOut(unserved, null, now);
+  }
+
+  /** Returns when a call that skips work stops waiting for its answer: SPEC.md 13.7. */
+  private long givesUpAt() {
+    if (pending == null) {
+      return NEVER; // The search ends the call if it finds no node.
+    }
+    if (awaitsNode) {
+      return route.overdueAt();
+    }
+    long endOfGrace = deadline + SLOW_ANSWER_GRACE;
+    long endOfRetries = began + machine.settings.retryForOrDefault().toNanos();
+    return pending.connection.isUsable() ? Math.max(endOfGrace, endOfRetries) : endOfGrace;
   }
 
   /** Whether an older acquire of the key explains the missing answer: SPEC.md 3.3. */
@@ -521,10 +543,10 @@ public final class Acquire extends Seeker<Grant> {
     return ahead != null && ahead.connection.isUsable() && ahead.barrier != Pending.Barrier.SENT;
   }
 
-  /** Whether that older acquire queues, so that the answer would have to wait for the key. */
-  private boolean isBehindWaitingAcquire() {
+  /** Whether that older acquire still waits, so that the answer would have to wait for the key. */
+  private boolean isBehindWaitingAcquire(long now) {
     Pending last = pending != null ? pending : line().ahead(this);
-    return last != null && last.latestDeadline > deadline && isBehindAnotherAcquire();
+    return last != null && last.latestDeadline > now && isBehindAnotherAcquire();
   }
 
   private boolean hasOlderAcquire(Conn connection) {

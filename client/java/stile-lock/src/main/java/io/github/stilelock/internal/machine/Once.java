@@ -110,8 +110,8 @@ public final class Once {
         try {
           acquire(min(WAIT, Duration.between(host.now(), waitEnd)));
         } catch (NotGrantedException e) {
-          if (wasReleasedHere && waitIsOver && e.isUnserved()) {
-            throw e;
+          if (waitIsOver && e.isUnserved()) {
+            throw e; // That acquire has waited for a node already.
           }
           // The next question tells why.
         }
@@ -196,7 +196,8 @@ public final class Once {
 
   private void acquire(Duration wait) throws InterruptedException {
     long millis = Wire.ceilMillis(wait.toNanos());
-    grant = run(new Acquire(machine, terms.withWait(millis > 0 ? millis : Wire.NO_QUEUE)));
+    Terms withWait = terms.withWait(millis > 0 ? millis : Wire.NO_QUEUE);
+    grant = run(new Acquire(machine, withWait.ifFree()));
   }
 
   /** Asks with another key, so that a crash right now does not block the job for a period. */

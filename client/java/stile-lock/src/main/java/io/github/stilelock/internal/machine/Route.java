@@ -334,10 +334,10 @@ final class Route {
     }
   }
 
-  /** Whether the time for the search is over, and that for a last held request as well. */
-  boolean isOverdue(long now) {
+  /** Returns when the time for the search is over, and that for a last held request as well. */
+  long overdueAt() {
     long retryFor = Math.max(RETRY_FOR, machine.settings.retryForOrDefault().toNanos());
-    return now - startedAt >= retryFor + MAX_HOLD;
+    return startedAt + retryFor + MAX_HOLD;
   }
 
   /** Whether a timeout may come from a server that only held the request. */

@@ -12,8 +12,8 @@ package io.github.stilelock.internal.machine;
  *     time
  * @param value the bytes of the value, or ""
  * @param maxHoldMillis the longest hold, {@link Wire#NO_LIMIT} or {@link #CLIENTS_MAX_HOLD}
- * @param awaitsNode whether a call that does not queue looks for a node as long as any other call
- *     does: SPEC.md 13.7
+ * @param skipsWork whether the caller skips its work if the key is busy, so that the call waits for
+ *     its answer: SPEC.md 13.7
  * @param inBlock whether a loss interrupts the holder's work, so that closing waits for its
  *     release: SPEC.md 13.31
  */
@@ -26,7 +26,7 @@ public record Terms(
     boolean leads,
     String value,
     long maxHoldMillis,
-    boolean awaitsNode,
+    boolean skipsWork,
     boolean inBlock) {
   public static final long CLIENTS_MAX_HOLD = -1;
 
@@ -59,12 +59,13 @@ public record Terms(
 
   public Terms withWait(long millis) {
     return new Terms(
-        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, awaitsNode, inBlock);
+        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, skipsWork, inBlock);
   }
 
-  /** Returns the terms of a block that is skipped if its key is busy. */
+  /** Returns the terms of work that is skipped if its key is busy. It queues only with a limit. */
   public Terms ifFree() {
+    long millis = waitMillis == Wire.NO_LIMIT ? Wire.NO_QUEUE : waitMillis;
     return new Terms(
-        key, Wire.NO_QUEUE, leaseMillis, share, renews, leads, value, maxHoldMillis, true, inBlock);
+        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, true, inBlock);
   }
 }
