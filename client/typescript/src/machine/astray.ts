@@ -1,4 +1,4 @@
-/** Connections whose address has come to mean another node, as after a stale lookup (SPEC.md 13.9). */
+/** Connections to a standby whose address may lead to another node now, as that of a load balancer does (SPEC.md 13.9). */
 import { Address } from "./address.js";
 import type { Conn } from "./conn.js";
 import { type Endpoint, RECONNECT_EVERY } from "./endpoint.js";
@@ -7,7 +7,7 @@ import { Timer, type Timers } from "./timers.js";
 const ASTRAY_FOR = 3000; // how long the evidence of one redirect counts
 const ASTRAY = "reset, because the address has led to another node";
 
-/** Redirects to such an address lead to the wrong node until the client dials it again. */
+/** Such a connection stays at the wrong node until the client dials its address again. */
 export class Astray {
 	/** The redial has a timer, because a reset moves other calls on, and these must come after the one that asked. */
 	private readonly redial: Timer;
@@ -20,18 +20,23 @@ export class Astray {
 		this.redial = new Timer(timers, (now) => this.onRedial(now));
 	}
 
-	/** Marks the connections to a redirect's address that don't lead to the node which it names. */
+	/** Marks the indirect connections that a redirect has come over, or whose address it names. */
 	mark(sender: Conn, to: string, now: number): void {
 		if (this.endpoints().some(({ conn }) => conn?.live && conn !== sender && conn.node === to)) {
 			return; // the client has reached that node already
 		}
 		const id = idOf(to);
 		for (const { address, conn } of this.endpoints()) {
-			if (!conn?.live || address.id !== id || now < conn.openedAt + RECONNECT_EVERY) {
+			if (!conn?.live || now < conn.openedAt + RECONNECT_EVERY) {
 				continue;
 			}
-			const isAnotherNode = conn.node !== "" && conn.node !== to;
-			if (conn === sender || isAnotherNode) {
+			const isSender = conn === sender;
+			const isNamed = address.id === id;
+			if (!isSender && !isNamed) {
+				continue;
+			}
+			const isIndirect = (isSender && isNamed) || isAnotherAddress(conn.node, address);
+			if (isIndirect) {
 				conn.astrayUntil = now + ASTRAY_FOR;
 			}
 		}
@@ -57,6 +62,11 @@ export class Astray {
 
 function isAstray(conn: Conn | undefined, now: number): boolean {
 	return conn?.live === true && now < conn.astrayUntil;
+}
+
+/** `node` is empty if the hello gave none. */
+function isAnotherAddress(node: string, address: Address): boolean {
+	return node !== "" && node !== address.text && idOf(node) !== address.id;
 }
 
 function idOf(bytes: string): string | undefined {

@@ -22,7 +22,7 @@
  * - pool.ts: all endpoints, and the rotation (13.1, 13.4, 13.5)
  * - endpoint.ts: one address, its dial, and when it is dialled again (13.2)
  * - redirect.ts: which redirects are followed (13.8, 13.9)
- * - astray.ts: connections whose address has come to mean another node (13.9)
+ * - astray.ts: connections to a standby whose address may lead to another node now (13.9)
  * - further.ts: further connections to an address whose own is full (13.16)
  * - conn.ts: one connection (13.13), with its pending requests (3.2), hello (13.20), silence (13.3) and backlog (13.16)
  * - lifeline.ts: when lifelines are dialled, pinged and given up (13.29)

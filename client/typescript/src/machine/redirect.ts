@@ -30,6 +30,7 @@ export class Redirects {
 			endpoint.spare = true;
 			endpoint.scheduleRemoval(now);
 		}
+		this.recallSpares(conn, bytes);
 		this.astray.mark(conn, bytes, now);
 		const [sender] = senders;
 		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
@@ -44,6 +45,15 @@ export class Redirects {
 		}
 		found.demand(now);
 		return found;
+	}
+
+	/** Behind a load balancer, only its hello shows that a spare leads to the node which a redirect names (SPEC.md 13.5). */
+	private recallSpares(sender: Conn, to: string): void {
+		for (const endpoint of this.endpoints) {
+			if (endpoint.conn !== sender && endpoint.conn?.node === to) {
+				endpoint.named();
+			}
+		}
 	}
 
 	private named(conn: Conn, text: string): Endpoint | string {
