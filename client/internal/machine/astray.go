@@ -6,32 +6,43 @@ import (
 	"time"
 )
 
-// A connection can outlast the meaning of its address, as after a stale lookup. Redirects to that address then lead
-// to the wrong node until the client dials again (SPEC.md 13.9).
+// A new connection to an address may lead to another node than the open one, as behind a load balancer that follows
+// the active node, or after a stale lookup. So a client that no connection serves dials again (SPEC.md 13.9).
 
 // astrayFor is how long the evidence of one redirect counts.
 const astrayFor = 3 * time.Second
 
 var errAstray = errors.New("reset, because the address has led to another node")
 
-// markAstray marks the connections to a redirect's address that don't lead to the node which it names, unless
-// the client has reached that node already.
+// markAstray marks the indirect connections that a redirect came over or names, unless the client has reached the
+// named node already.
 func (p *pool) markAstray(sender *Conn, to string) {
 	address, err := ParseAddress(to)
-	reachesNode := func(e *endpoint) bool { return e.isLive() && e.conn != sender && e.conn.hello.node == to }
+	reachesNode := func(e *endpoint) bool { return e.leadsTo(to) && e.conn != sender }
 	if err != nil || slices.ContainsFunc(p.endpoints, reachesNode) {
 		return
 	}
 	for _, e := range slices.Concat(p.endpoints, p.further) {
 		n := e.conn
-		if !n.isLive() || !e.address.IsSame(address) || p.m.now < n.openedAt+ReconnectEvery {
+		if !n.isLive() || p.m.now < n.openedAt+ReconnectEvery {
 			continue
 		}
-		isAnotherNode := n.hello.node != "" && n.hello.node != to
-		if n == sender || isAnotherNode {
+		isSender := n == sender
+		isNamed := e.address.IsSame(address)
+		isIndirect := n.gaveAnotherNode() || (isSender && isNamed)
+		if isIndirect && (isSender || isNamed) {
 			n.astrayUntil = p.m.now + astrayFor
 		}
 	}
+}
+
+// leadsTo reports whether the endpoint has a live connection whose hello gave node.
+func (e *endpoint) leadsTo(node string) bool { return e.isLive() && e.conn.hello.node == node }
+
+// gaveAnotherNode reports whether the hello gave another address than the one that was dialled.
+func (n *Conn) gaveAnotherNode() bool {
+	node, err := ParseAddress(n.hello.node)
+	return err == nil && !node.IsSame(n.Address())
 }
 
 func (e *endpoint) isAstray() bool { return e.isLive() && e.m.now < e.conn.astrayUntil }

@@ -63,7 +63,13 @@ func newCluster(w *world) *cluster {
 
 func (c *cluster) nodeAt(addr string) *node { return c.nodes[addr[1]-'0'] }
 
+// front is an address that follows the active node.
+const front = "front:1"
+
 func (c *cluster) lookUp(addr string) string {
+	if addr == front {
+		return cmp.Or(c.active, c.nodes[0]).addr
+	}
 	n := c.nodeAt(addr)
 	return cmp.Or(n.leadsTo, n).addr
 }

@@ -37,7 +37,7 @@ type Conn struct {
 	// after reading that request happens later.
 	provenSince Time
 	openedAt    Time
-	astrayUntil Time // until then it is taken to lead to another node than its address means
+	astrayUntil Time // until then a new connection to its address may do better (astray.go)
 
 	// isAdmitted: an acquire or a W was answered, so the connection is within the server's limits.
 	isAdmitted bool

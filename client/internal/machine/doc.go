@@ -28,7 +28,7 @@
 //   - endpoint.go: one address, and when it is dialled again (13.2)
 //   - dial.go: one attempt to connect (13.2)
 //   - redirect.go: which redirects are followed (13.8, 13.9)
-//   - astray.go: connections whose address has come to mean another node (13.9)
+//   - astray.go: connections whose address may lead to a better node by now (13.9)
 //   - further.go: further connections to an address whose own is full (13.16)
 //   - backlog.go: keeps, releases and cancels that wait for a place on a full connection (13.16)
 //   - conn.go: one connection, and the answers that fit nothing (13.13)

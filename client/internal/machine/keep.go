@@ -7,6 +7,10 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
+// awaitTargetFor limits a keep's wait for the dial that its redirect has caused. That address may drop all packets, and
+// the other connections must get their turn while the redirect still makes one astray (SPEC.md 13.4).
+const awaitTargetFor = time.Second
+
 // keeping has the keeps of one grant. They take turns, so that their answers have an order (SPEC.md 13.11).
 type keeping struct {
 	queue list[keep] // the first has its turn
@@ -219,7 +223,8 @@ func (k *keep) chooseConn() *Conn {
 		}
 	}
 	target := k.target
-	if target != nil && !target.isStopped && target.isTrying {
+	isDialled := target != nil && !target.isStopped && target.isTrying
+	if isDialled && k.m.now < k.sentAt+awaitTargetFor {
 		return nil
 	}
 	if target != nil && target.isUsable() && target.conn.speaks(needs) {

@@ -115,7 +115,11 @@ func newPlay(t *testing.T, seed uint64) *play {
 	}
 	p.addClient("n0:1", "n1:1", "n2:1")
 	p.addClient("n2:1", "n1:1", "n0:1")
-	p.addClient("n1:1")
+	if p.isLasting || p.roll(2) == 0 { // behind the front, the recovery may take longer than a cancel is repeated
+		p.addClient("n1:1")
+	} else {
+		p.addClient(front)
+	}
 	return p
 }
 

@@ -24,6 +24,11 @@ func (p *pool) follow(n *Conn, to string) (*endpoint, error) {
 	p.troubles++
 	n.endpoint.home.isSpare = true
 	n.endpoint.home.ceases()
+	for _, e := range p.endpoints {
+		if e.leadsTo(to) && e != n.endpoint.home {
+			e.isSpare = false // the redirect's own address may be of no use to this client (SPEC.md 13.5)
+		}
+	}
 	p.markAstray(n, to)
 	target, err := p.targetOf(n, to)
 	p.lastRedirect = redirect{sender: n.Address().Text, to: to, isSecure: n.isSecure, target: target, refusal: err}

@@ -132,6 +132,7 @@ func (w *world) client(addrs ...string) *client {
 		NoncePrefix:    NoncePrefix([12]byte{byte(len(w.clients))}, false),
 		ConnectTimeout: time.Second,
 		RetryFor:       10 * time.Second,
+		OnlyListed:     addrs[0] == front,
 		HasLifelines:   true,
 		Jitter:         func(d time.Duration) time.Duration { return d },
 		NewGrant:       func() *Grant { return new(Grant) },
