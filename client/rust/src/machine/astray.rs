@@ -1,6 +1,7 @@
-//! Connections whose address has come to mean another node, as after a stale lookup (SPEC.md 13.9).
+//! Connections to a standby whose address may lead to another node now, as that of a load balancer
+//! does (SPEC.md 13.9).
 //!
-//! Redirects to such an address lead to the wrong node until the client dials it again.
+//! Such a connection stays at the wrong node until the client dials its address again.
 
 use std::time::Duration;
 
@@ -20,18 +21,21 @@ impl Endpoint {
 }
 
 impl Pool {
-    /// Marks the connections to a redirect's address that don't lead to the node which it names.
+    /// Marks the indirect connections that a redirect has come over, or whose address it names.
     pub fn mark_astray(&mut self, sender: ConnId, to: &Address, now: Time) {
         let mut others = self.regular().filter_map(Endpoint::live).filter(|conn| conn.id != sender);
         if others.any(|conn| conn.node.as_ref() == Some(to)) {
             return; // The client has reached that node already.
         }
         drop(others);
-        let named = self.endpoints.iter_mut().filter(|endpoint| endpoint.address == *to);
-        for conn in named.filter_map(|endpoint| endpoint.conn.as_mut()) {
+        for Endpoint { address, conn, .. } in &mut self.endpoints {
+            let Some(conn) = conn else { continue };
             let is_old = now >= conn.opened_at + RECONNECT_EVERY;
-            let is_another_node = conn.node.as_ref().is_some_and(|node| node != to);
-            if is_old && (conn.id == sender || is_another_node) {
+            let is_sender = conn.id == sender;
+            let is_named = address == to;
+            let is_another_node = conn.node.as_ref().is_some_and(|node| node != address);
+            let is_indirect = is_another_node || (is_sender && is_named);
+            if is_old && is_indirect && (is_sender || is_named) {
                 conn.astray_until = now + ASTRAY_FOR;
             }
         }

@@ -77,7 +77,7 @@ pub(super) struct Conn {
     /// The address that the server gives as its own, if it has the profile `hello`.
     pub node: Option<Address>,
     pub opened_at: Time,
-    /// Until then the connection is taken to lead to another node than its address means.
+    /// Until then a new connection to the same address may lead to a better node (SPEC.md 13.9).
     pub astray_until: Time,
     /// The server has answered the hello.
     pub live: bool,

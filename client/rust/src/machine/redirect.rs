@@ -35,11 +35,22 @@ impl Pool {
     /// Makes the sender of a redirect a spare and dials the target, or says why it does not.
     pub fn follow(&mut self, from: ConnId, to: &Address, now: Time) -> Result<(), &'static str> {
         self.mark_astray(from, to, now);
+        self.recall_spares(from, to);
         let result = self.try_follow(from, to, now);
         let sender = self.endpoint(from).map(|endpoint| endpoint.address.clone());
         self.last_redirect =
             sender.map(|sender| Redirect { sender, to: to.clone(), refusal: result.err() });
         result
+    }
+
+    /// Behind a load balancer, only its hello shows that a spare leads to the node which a redirect
+    /// names (SPEC.md 13.5).
+    fn recall_spares(&mut self, sender: ConnId, to: &Address) {
+        for endpoint in self.regular_mut().filter(|endpoint| endpoint.id() != Some(sender)) {
+            if endpoint.live().is_some_and(|conn| conn.node.as_ref() == Some(to)) {
+                endpoint.promote();
+            }
+        }
     }
 
     fn try_follow(&mut self, from: ConnId, to: &Address, now: Time) -> Result<(), &'static str> {
