@@ -22,7 +22,7 @@ export function copyTls<T extends object>(options: T): T {
 	for (const property of Object.values(properties)) {
 		if (property.get) {
 			property.get = property.get.bind(options);
-		} else {
+		} else if ("value" in property) {
 			property.value = Array.isArray(property.value) ? property.value.map(copyTlsItem) : copyBytes(property.value);
 		}
 	}
