@@ -86,6 +86,9 @@ class StackOverflowTest extends WithServer {
   void overflowFailsOnlyItsCall() throws Exception {
     try (StileLock other = locks.acquire("other", LONG)) {
       makeEachCall(Call::run); // A class whose initializer overflows is lost for the whole JVM.
+      // Only a second call of runOnce loads the classes that parse a record.
+      locks.runOnce("recorded", Every.of(HOUR), lock -> {});
+      locks.runOnce("recorded", Every.of(HOUR), lock -> {});
       makeEachCall(StackOverflowTest::atEachDepth);
       assertThat(other.isHeld()).isTrue();
     }
