@@ -1,4 +1,4 @@
-"""Names that lead to another node, in virtual time (SPEC.md 13.9)."""
+"""Names that lead to another node, in virtual time (SPEC.md 13.9). test_front.py has those that follow the active."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ Connections:
 - pool.py: all endpoints, and the rotation (13.1, 13.4, 13.5)
 - endpoint.py: one address, its dial, and when it is dialled again (13.2)
 - redirect.py: which redirects are followed (13.8, 13.9)
-- astray.py: connections whose address has come to mean another node (13.9)
+- astray.py: connections to a standby, whose address may lead to the active node by now (13.9)
 - further.py: further connections to an address whose own is full (13.16)
 - conn.py: one connection (13.13), with its pending requests (3.2), hello (13.20), silence (13.3) and backlog (13.16)
 - lifeline.py: when lifelines are dialled, pinged and given up (13.29)

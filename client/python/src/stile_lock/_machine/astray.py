@@ -1,4 +1,7 @@
-"""Connections whose address has come to mean another node, as after a stale lookup (SPEC.md 13.9)."""
+"""Connections that stay at a standby, while their address may lead to the active node by now (SPEC.md 13.9).
+
+A load balancer, a virtual IP address or a DNS record may follow the active node, and a lookup may have been stale.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,15 @@ ASTRAY_FOR = 3.0  # how long the evidence of one redirect counts
 ASTRAY = "reset, because the address has led to another node"
 
 
+def _parse(text: bytes) -> Address | None:
+    try:
+        return Address(text.decode("utf-8", "surrogateescape"))
+    except ValueError:
+        return None
+
+
 class Astray:
-    """Redirects to such an address lead to the wrong node until the client dials it again."""
+    """Resets such connections when no connection serves, because only a new dial can reach another node."""
 
     def __init__(self, timers: Timers, endpoints: list[Endpoint], further: Callable[[], Iterable[Conn]]) -> None:
         """endpoints is the pool's own list."""
@@ -28,18 +38,20 @@ class Astray:
         return [conn for conn in (*own, *self._further()) if conn and conn.live]
 
     def mark(self, sender: Conn, to: bytes, now: float) -> None:
-        """Marks the connections to a redirect's address that don't lead to the node which it names."""
-        if any(conn is not sender and conn.node == to for conn in self._live()):
+        """Marks the indirect connections that a redirect has come over, or whose address it names."""
+        live = self._live()
+        if any(conn is not sender and conn.node == to for conn in live):
             return  # the client has reached that node already
-        try:
-            address = Address(to.decode("utf-8", "surrogateescape"))
-        except ValueError:
-            return
-        for conn in self._live():
-            if conn.address != address or now < conn.opened_at + RECONNECT_EVERY:
+        named = _parse(to)
+        for conn in live:
+            is_sender = conn is sender
+            is_named = conn.address == named
+            is_young = now < conn.opened_at + RECONNECT_EVERY  # so that no address is dialled in a loop
+            if is_young or not (is_sender or is_named):
                 continue
-            is_another_node = conn.node not in (b"", to)
-            if conn is sender or is_another_node:
+            gave_another_address = bool(conn.node) and _parse(conn.node) != conn.address
+            is_indirect = gave_another_address or (is_sender and is_named)
+            if is_indirect:
                 conn.astray_until = now + ASTRAY_FOR
 
     def asked_in_vain(self, now: float) -> None:

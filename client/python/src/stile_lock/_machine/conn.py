@@ -113,7 +113,7 @@ class Conn:
         self.live = False  # the hello was answered
         self.dead = False
         self.opened_at = now
-        self.astray_until = -NEVER  # until then it is taken to lead to another node than its address means
+        self.astray_until = -NEVER  # until then, a new connection to its address may lead to the active node
         self.node = b""  # the address that the server gives as its own, if it has the profile hello
         self.profiles: frozenset[bytes] = frozenset()
         self.keeps = self.resumes = False

@@ -92,6 +92,9 @@ class Pool:
             if endpoint.address == conn.address:
                 endpoint.spare = True
                 endpoint.schedule_removal(now)
+            other = endpoint.conn
+            if other and other is not conn and other.node == text:
+                endpoint.named()  # behind a load balancer, only its hello tells where it leads (SPEC.md 13.5)
         self.astray.mark(conn, text, now)
         redirect = Redirect(conn.address.text, text.decode("utf-8", "backslashreplace"), conn.secure)
         try:
