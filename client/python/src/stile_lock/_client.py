@@ -53,7 +53,7 @@ from ._machine.query import Change, Look
 from ._machine.resume import Resume
 from ._machine.several import AcquireAll
 from ._once import OnceResult
-from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
+from ._skip import SkipIfBusy, SkippingWait, skipping_wait
 from ._unused import Unused
 from ._work import Unfinished, check_result, check_synchronous
 
@@ -452,7 +452,7 @@ class Client(BaseClient):
         driver, loss = self._drive(), Loss()
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
-        attempt.until_served = wait is UNTIL_SERVED
+        attempt.until_served = isinstance(wait, SkippingWait)
         if not leads and (outer := held_by_transaction(driver, data, share)):
             return Lock._reenter({data: key}, {data: outer}, loss)
         hook = self._hook
@@ -461,7 +461,7 @@ class Client(BaseClient):
             loan = driver.loan
             if not (loan and loan.send(attempt) and loan.wait(attempt)):
                 waiter = Waiter()
-                within = None if attempt.until_served else self._backstop(wait_ms)
+                within = self._skipping_backstop(wait_ms) if attempt.until_served else self._backstop(wait_ms)
                 driver.join(attempt, waiter.notify)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
@@ -526,9 +526,9 @@ class Client(BaseClient):
     ) -> bool:
         """Runs work(lock) under the lock, unless the key is busy. Returns whether the work ran (SPEC.md 13.25).
 
-        The call queues only if wait is given. Without wait, it looks for a server as long as any call does: see
-        retry_for of the client. A busy key is no error. Raises what lock and the work raise, and NotGranted if no
-        server answered within the wait, since the key may then be free.
+        The call queues only if wait is given. It waits for a slow answer, also after the end of its wait. Without wait,
+        it looks for a server as long as any call does: see retry_for of the client. A busy key is no error. Raises what
+        lock and the work raise, and NotGranted if no server has served the call, since the key may then be free.
         """
         check_synchronous(work)
         block = self.lock(
@@ -791,7 +791,8 @@ class Client(BaseClient):
                 seconds of such a period counts for the next one. A duration is the minimum time between two starts of
                 the work. A call that is early by no more than its wait sleeps until then, and runs the work. An earlier
                 call is skipped.
-            wait: How long to wait while another machine runs the work: half of the rest of the period at most.
+            wait: How long to wait while another machine runs the work: half of the rest of the period at most. A slow
+                answer does not make the key busy: the call waits for that answer, as run_if_free does.
             share: How many machines run the work. With more than one, and with servers that have no values, there is no
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
             zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.

@@ -2,22 +2,37 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from ._base import Seconds, wait_to_ms
 from ._errors import NotGranted
 from ._machine.wire import NO_QUEUE
 
 
-class _Zero(float):
-    """A 0 with an identity of its own."""
+class SkippingWait:
+    """Marks the wait of a call that waits for its answer (SPEC.md 13.7).
+
+    The mark is a part of the value, so that it passes through the methods of a subclass.
+    """
 
 
-UNTIL_SERVED: float = _Zero()
-"""The wait of a try that waits for a node (SPEC.md 13.7). As a number, it passes through the methods of a subclass."""
+class _Seconds(float, SkippingWait):
+    pass
+
+
+class _Duration(timedelta, SkippingWait):
+    pass
 
 
 def skipping_wait(wait: Seconds | None) -> Seconds | None:
     """Returns the wait of a block that is skipped if its key is busy."""
-    return UNTIL_SERVED if wait_to_ms(wait) == NO_QUEUE else wait
+    if wait is None:
+        return None
+    if wait_to_ms(wait) == NO_QUEUE:
+        return _Seconds(0)
+    if isinstance(wait, timedelta):
+        return _Duration(wait.days, wait.seconds, wait.microseconds)
+    return _Seconds(wait)
 
 
 class SkipIfBusy:

@@ -21,6 +21,7 @@ from .shortened import with_length
 from .timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
+SLOW_ANSWER_GRACE = 1.2  # the least such time for a call that waits for its answer (SPEC.md 13.7)
 SAME_LIMIT = 0.05  # an answer may be held back for so long
 QUICK_BARRIER = 0.1  # it is not taken off the wait in the first request
 MAX_RESTARTS = 10
@@ -91,7 +92,8 @@ class Acquire(Routed):
     _began: float
     part_of: Call | None = None  # the call of the user, if that takes several acquires
     _first: Conn | None = None
-    until_served = False  # it tries once, and waits for a node beyond the 200 ms (SPEC.md 13.7)
+    until_served = False  # its caller skips work if the key is busy, so it waits for its answer (SPEC.md 13.7)
+    _waits_for_node = False  # such a call does that too, if its caller has given no wait
     is_internal = False
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the unawaited releases of its key that were under way at its start
@@ -157,6 +159,9 @@ class Acquire(Routed):
         self._line = machine.lines.get(self.key) or machine.lines.setdefault(self.key, Line(self.key, machine.nonce))
         self._place = self._line.join(self.route)
         self._began = now
+        if self.until_served:
+            self._waits_for_node = self.tries_once
+            self._roams = False  # another address would need a barrier, whose answer may take longer than the wait
         if not self._leads:
             self.waits_since = now
             machine.wait_began((self.part_of or self).waits_since)
@@ -341,7 +346,7 @@ class Acquire(Routed):
                 # A node that holds requests knows nothing of the other requests with this nonce (SPEC.md 13.6).
                 others = self._request_lost or bool(self._asked)
                 self._dangling = self._lost = others and not self.tries_once
-            if self.until_served:  # without a nonce, the holder may be this call's own lost grant
+            if self._waits_for_node:  # without a nonce, the holder may be this call's own lost grant
                 unserved = self._lost and not request.nonce
             else:  # a node that is not active also answers T when the wait ends
                 unserved = self._refused and now <= request.sent + HELD_BY_SERVER
@@ -425,7 +430,8 @@ class Acquire(Routed):
 
     def silent(self, request: Request, now: float) -> None:
         """Sends the acquire to another server as well. The nonce prevents a second grant."""
-        if request is self._request and request.nonce:
+        is_too_late = self.until_served and not self._waits_for_node and now >= self._deadline  # to ask elsewhere
+        if request is self._request and request.nonce and not is_too_late:
             self._note(request.conn, "silent")
             self._asked.append(request)
             self._move_on(request, now)
@@ -544,17 +550,40 @@ class Acquire(Routed):
         request = self._request
         refused = self._refused and (not request or now <= request.sent + HELD_BY_SERVER)
         refused = refused or self._place.refused_at is not None
-        if request and self.until_served and self._is_ignored(request, now):
+        if self._waits_for_node:
+            self._await_node(refused, now)
+        elif self.until_served and (request or self._asked):
+            self._await_answer(request or self._asked[-1], refused, now)
+        else:
+            unserved = not self._unconfirmed and (refused or not self._behind())
+            if request and unserved and not refused:
+                self._note(request.conn, "no answer in time")
+            self._time_out(request, now, unserved)
+
+    def _await_node(self, refused: bool, now: float) -> None:
+        """Goes on, also without a pending request, unless the call would wait for the key (SPEC.md 13.7)."""
+        request = self._request
+        if request and self._is_ignored(request, now):
             self._note(request.conn, "no answer in time")
             self._time_out(request, now, unserved=True)
-            return
-        if self.until_served and (refused or not self._waits_for_key()):
+        elif refused or not self._waits_for_key(now):
             self._limit_try(now)
-            return
-        unserved = not (self._unconfirmed or self.until_served) and (refused or not self._behind())
-        if request and unserved and not refused:
+        else:
+            self._time_out(request, now, unserved=False)
+
+    def _await_answer(self, request: Request, refused: bool, now: float) -> None:
+        """Goes on while the answer may be on its way. A slow answer does not make the key busy (SPEC.md 13.7)."""
+        retry_for = RETRY_FOR if self.machine.retry_for is None else self.machine.retry_for
+        gives_up = self._deadline + SLOW_ANSWER_GRACE  # silence counts only then: a distant node's pong is late too
+        if request.conn.usable:
+            gives_up = max(gives_up, self._began + retry_for)
+        if self._waits_for_key(now):
+            self._time_out(request, now, unserved=refused)
+        elif now < gives_up:
+            self._limit = self.machine.timers.at(min(now + ANSWER_GRACE, gives_up), self._on_limit)
+        else:
             self._note(request.conn, "no answer in time")
-        self._time_out(request, now, unserved)
+            self._time_out(request, now, unserved=True)
 
     def _is_ignored(self, request: Request, now: float) -> bool:
         """Whether a node that answers pings has left the request unanswered for longer than a search takes."""
@@ -584,12 +613,13 @@ class Acquire(Routed):
             return False
         return self._request is None or any(self._before())
 
-    def _waits_for_key(self) -> bool:
-        """Whether a try gets no answer until a waiting call of this client has the key (SPEC.md 3.3, 13.17)."""
+    def _waits_for_key(self, now: float) -> bool:
+        """Whether the call gets no answer until a waiting call of this client has the key (SPEC.md 3.3, 13.17)."""
         if self._request:
-            return any(older.owner for older in self._longer_before())
+            still_waiting = (older.owner and older.deadline > now for older in self._longer_before())
+            return self._request.conn.usable and any(still_waiting)
         ahead = self._place.before and self._place.before.request
-        if not (ahead and ahead.conn.usable and ahead.deadline > self._deadline):
+        if not (ahead and ahead.conn.usable and ahead.deadline > now):
             return False
         return not (ahead.conn.resumes or ahead.conn.has_room)  # otherwise it follows, or passes after a barrier
 
@@ -631,6 +661,7 @@ class Acquire(Routed):
         call.until_served = self.until_served
         self.machine.begin(call, now)
         call._releases = ()  # there is no third try
+        call._waits_for_node = self._waits_for_node
         return call
 
     def _decided(self, grant: Grant | None, error: Exception | None, now: float) -> None:

@@ -22,6 +22,7 @@ from .record import Finish
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
 from .second_try import OWN_RELEASE
+from .timers import NEVER
 
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 FAR_OFF = 30.0  # a record whose clock differs by more is reported
@@ -114,15 +115,18 @@ class OnceCall(Script):
     def _acquire(self, wait: float) -> Steps:
         wait_ms = max(wire.milliseconds(wait), 0) or wire.NO_QUEUE
         call = Acquire(self.machine, self._key, wait_ms, self._lease_ms, True, None, self._on_lost, self._share)
+        call.until_served = True  # or the grant of a cancelled request would make the key look busy (SPEC.md 13.7)
         return self._hold(call.serve(self))
 
     def _by_record(self, wait: float) -> Steps:
         ends = self._now + wait
         horizon = self._wall + (CLOCKS_DIFFER if isinstance(self._period, str) else wait)
         refusals = pauses = 0
+        outage_began = NEVER
         releases = tuple(self.machine.hurried.get(self._key, ()))
         while not self.grants:
             over, look = self._now >= ends, Look(self.machine, self._key)
+            look.outage_began, outage_began = outage_began, NEVER
             yield look
             if look.holder and (record := read_record(look.holder.value)) is not None and record.until:
                 until = record.until.timestamp()
@@ -142,12 +146,17 @@ class OnceCall(Script):
                     raise NotGranted(f"once {wire.show(self._key)}: {OWN_RELEASE}", unserved=True)
                 yield Pause(self.machine, RESEND, None)
             else:
+                asked = self._now
+                left = min(ends - asked, LOOK_EVERY)
                 try:
-                    yield from self._acquire(min(ends - self._now, LOOK_EVERY))
-                except NotGranted:
+                    yield from self._acquire(left)
+                except NotGranted as error:
+                    if error.unserved and left > 0:
+                        outage_began = asked + left  # the wait for an answer must not add to retry_for
                     if over:
                         refusals += 1
-                        if refusals * AFTER_TRY > RETRY_FOR:
+                        was_ignored = error.unserved and self._now >= asked + RETRY_FOR
+                        if was_ignored or refusals * AFTER_TRY > RETRY_FOR:
                             raise
                         yield Pause(self.machine, AFTER_TRY, None)
 

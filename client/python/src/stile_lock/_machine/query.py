@@ -12,6 +12,7 @@ from .conn import Conn, Request
 from .holding import parse_holding
 from .route import NOT_SERVING, Routed
 from .script import Script, ScriptHost, Steps
+from .timers import NEVER
 
 WATCH_WAIT_MS = 30_000  # so that a request whose watcher has left ends
 WATCH_PAUSE_MIN, WATCH_PAUSE_MAX = 0.05, 1.0
@@ -61,11 +62,16 @@ class Look(Ask):
     """Asks who holds a key: at once, or when the holder is another than the token known, where 0 is none."""
 
     verb = "holder"
+    outage_began = NEVER  # if another part of the same call has met it first; retry_for counts from then
 
     def __init__(self, machine: ScriptHost, key: bytes, known: int | None = None) -> None:
         line = wire.who(key, 0, wire.NO_QUEUE) if known is None else wire.who(key, known, WATCH_WAIT_MS)
         super().__init__(machine, key, b"value", line)
         self.holder: Holder | None = None
+
+    def _begin(self, now: float) -> None:
+        self._unserved_since = min(now, self.outage_began)
+        super()._begin(now)
 
     def _served(self, request: Request, answer: wire.Answer, now: float) -> None:
         if answer.token:
