@@ -17,6 +17,7 @@ from .interrupt import is_interrupt
 from .runtime import call_blocking, monotonic
 from .settings import Settings
 from .threads import start_helper
+from .tls import wrap
 
 PREPARE_WITHIN = 30.0  # for a name lookup, and for the secret (SPEC.md 13.2)
 
@@ -125,11 +126,10 @@ class Dialler:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls := self._settings.tls:
                 with fork.not_during(f"the TLS handshake with {host}"):
-                    context = tls if isinstance(tls, ssl.SSLContext) else call_blocking(tls)
+                    context = call_blocking(tls) if callable(tls) else tls
                     sock.settimeout(max(0.001, end - monotonic()))
                     self.sockets.discard(sock)
-                    name = host.removesuffix(".")  # a server's name has no final dot in TLS (RFC 6066, section 3)
-                    sock = context.wrap_socket(sock, server_hostname=name, do_handshake_on_connect=False)
+                    sock = wrap(context, sock, host)
                     self.sockets.add(sock)
                     sock.do_handshake()
             sock.setblocking(False)

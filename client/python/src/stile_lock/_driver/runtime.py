@@ -32,16 +32,25 @@ class _ThisThread(threading.local):
 this_thread = _ThisThread()
 
 
-def patched_gevent() -> Any:
-    """Returns the module gevent if it has made threads into greenlets."""
-    monkey = sys.modules.get("gevent.monkey")
-    return sys.modules["gevent"] if monkey and monkey.is_module_patched("threading") else None
+def _imported(module: str, name: str) -> Any:
+    """Returns a name of a module, or None. Another thread may be in the middle of that module's import."""
+    return getattr(sys.modules.get(module), name, None)
+
+
+def patched_gevent(module: str = "threading") -> Any:
+    """Returns the module gevent if it has patched that module: by default, if it has made threads into greenlets."""
+    is_patched = _imported("gevent.monkey", "is_module_patched")
+    return sys.modules["gevent"] if is_patched and is_patched(module) else None
+
+
+def _eventlet_has_patched(module: str) -> bool:
+    is_patched = _imported("eventlet.patcher", "is_monkey_patched")
+    return bool(is_patched and is_patched(module))
 
 
 def may_poll() -> bool:
     """Whether a caller can wait for a socket itself. Windows has no poll, and a greenlet leaves that to its hub."""
-    patcher = sys.modules.get("eventlet.patcher")
-    return hasattr(select, "poll") and not patched_gevent() and not (patcher and patcher.is_monkey_patched("thread"))
+    return hasattr(select, "poll") and not patched_gevent() and not _eventlet_has_patched("thread")
 
 
 def call_blocking(function: Callable[[], T]) -> T:
@@ -64,11 +73,10 @@ def call_blocking(function: Callable[[], T]) -> T:
 
 def in_hub() -> bool:
     """Whether this is the hub of gevent or eventlet, which runs signal handlers and must never wait."""
-    hubs = sys.modules.get("gevent.hub")
-    if hubs and isinstance(hubs.getcurrent(), hubs.Hub):
+    hub = _imported("gevent.hub", "Hub")
+    if hub and isinstance(sys.modules["gevent.hub"].getcurrent(), hub):
         return True
-    patcher = sys.modules.get("eventlet.patcher")
-    if patcher and patcher.is_monkey_patched("time"):
+    if _eventlet_has_patched("time"):
         return sys.modules["greenlet"].getcurrent() is sys.modules["eventlet.hubs"].get_hub().greenlet
     return False
 
