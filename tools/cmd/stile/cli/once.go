@@ -146,11 +146,31 @@ func (k *onceCommand) Run(a *app) error {
 // refused is the error of a command that was not run. The client only knows what is left of the
 // period: with a lease that is just enough for that, the next whole one would fail again.
 func (k *onceCommand) refused(err error) error {
+	release := unansweredRelease(err)
+	if release != nil && errors.Is(release, client.ErrLeaseLost) {
+		// The command has not begun, so the outage is the news, and not the loss.
+		status, text := noServer(worded(release, "no server has answered within the lease"), release)
+		return failed(status, "%s", text)
+	}
 	longest := map[string]string{"week": "168h", "month": "744h"}[spelling.Word(k.Every, "week", "month")]
 	if longest == "" || !strings.HasSuffix(err.Error(), "max-lease") {
 		return err
 	}
 	return fmt.Errorf("%w to %s", err, longest)
+}
+
+// unansweredRelease returns the last of the joined errors of a block, if it is that of a release that no server has confirmed.
+func unansweredRelease(err error) *client.Error {
+	joined, isJoined := err.(interface{ Unwrap() []error })
+	if !isJoined {
+		return nil
+	}
+	all := joined.Unwrap()
+	e, isOfClient := errors.AsType[*client.Error](all[len(all)-1])
+	if !isOfClient || len(e.Addrs) == 0 {
+		return nil
+	}
+	return e
 }
 
 func withStatus(status int) error {
