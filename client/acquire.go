@@ -10,7 +10,7 @@ import (
 
 // Acquire waits until the caller holds key and returns the lock. It does not
 // renew the lease unless [Renewed] is among the options; [Client.Do] always does.
-// See also [Wait], [Lease], [Share], [Shared], [Value] and [MaxHold]; ctx ends the call at once.
+// See also [Wait], [Lease], [Share], [Shared], [Value], [MaxHold] and [AwaitAnswer]; ctx ends the call at once.
 // Keys are any 1 to 255 bytes, each above 0x20 and not 0x7F, except the single byte
 // "?"; they are compared byte by byte, and [KeyOf] makes one from any text. The
 // calls of one client for a key are granted in the order in which they were made.
@@ -30,7 +30,7 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 }
 
 // TryAcquire is an Acquire that does not wait: the caller holds the lock, or
-// the error is [ErrBusy] or another of Acquire's. It returns within 200 ms,
+// the error is [ErrBusy] or another of Acquire's. Without [AwaitAnswer] it returns within 200 ms,
 // whatever happens on the way: that is also all the time it has to find a
 // server that serves, whatever [RetryFor] says. If nobody answers within it,
 // the error is an [ErrTimeout] that does not match ErrBusy, and says nothing about

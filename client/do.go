@@ -30,14 +30,14 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // waits without limit.
 //
 // ran tells whether fn was called. Any error of fn is returned, also an [ErrTimeout]
-// for another key. The call waits for a server as [Client.Acquire] does, see [RetryFor].
-// It fails if no server has served it, because that says nothing about who holds the key.
+// for another key. The call waits for its answer however slow that is and, without Wait, for a server as
+// [Client.Acquire] does, see [RetryFor]. It fails if no server has served it, because that says nothing about who holds the key.
 func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	p := c.paramsOf(opts)
 	if !slices.ContainsFunc(opts, func(o AcquireOption) bool { return o.kind == optWait }) {
 		p.Wait = protocol.NoQueue
 	}
-	p.AwaitsServer = p.Wait < 0
+	p.AwaitsServer = true
 	ran, err = c.do(ctx, key, fn, p, c.cfg.fastRelease)
 	if !ran && errors.Is(err, ErrBusy) {
 		return false, nil

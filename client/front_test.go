@@ -160,12 +160,12 @@ func TestAFailbackBringsASpareBack(t *testing.T) {
 			w.lead(0, 1)
 			for range 4 {
 				check(w.t, c.Do(bg, "k", noWork))
+				time.Sleep(5 * time.Second)
 			}
-			time.Sleep(10 * time.Second)
 			before := w.direct.Load()
-			for range 100 {
+			for range 10 {
 				check(w.t, c.Do(bg, "k", noWork))
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(time.Second)
 			}
 			if w.direct.Load() != before || w.dials.Load() != 4 {
 				w.t.Errorf("node %d: %d further dials of the nodes, and %d of the front in all", active, w.direct.Load()-before, w.dials.Load())

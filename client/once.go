@@ -103,6 +103,7 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	called := time.Now()
 	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
+	o.AwaitsServer = true  // or the next look could take the grant of a cancelled request for another holder
 	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
 	if err != nil {
@@ -202,7 +203,7 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 		}
 		switch o.Wait = time.Until(o.waitEnds); {
 		case o.Wait < time.Millisecond && unserved:
-			o.Wait = onceWait // the 200 ms of a try were too short
+			o.Wait = onceWait // a try would fail again at once while the client owes a release of the key
 		case o.Wait < time.Millisecond:
 			o.Wait = protocol.NoQueue
 		case o.exact:

@@ -252,6 +252,7 @@ const (
 	optRenewed
 	optValue
 	optMaxHold
+	optAwaitAnswer
 )
 
 // Wait limits how long the acquire waits for the key: d is rounded up to
@@ -310,6 +311,18 @@ func Value(value string) AcquireOption {
 	return AcquireOption{kind: optValue, value: strings.Clone(value)}
 }
 
+// AwaitAnswer is for an acquire whose caller skips its work if the key is busy. Without it, the server's
+// answer has 200 ms after the limit on waiting, which is too short for a server that is far away or has a
+// slow disk. With it, the call waits for an answer that is on its way, within the time of [RetryFor].
+//
+// A call that does not queue also looks for a server that serves, as an acquire without a limit does. search
+// can end that sooner, with an [ErrTimeout] that does not match [ErrBusy]; 0 sets no such limit.
+//
+// [Client.RunIfFree] and [Client.RunOnce] wait for their answers without this option.
+func AwaitAnswer(search time.Duration) AcquireOption {
+	return AcquireOption{kind: optAwaitAnswer, d: search}
+}
+
 // params is what the options of an acquire say.
 type params struct {
 	machine.Options
@@ -330,6 +343,10 @@ func newParams(opts []AcquireOption) (p params) {
 		case optMaxHold:
 			p.MaxHold = o.d
 			p.invalid = cmp.Or(p.invalid, checkMaxHold("MaxHold", o.d))
+		case optAwaitAnswer:
+			p.AwaitsServer = true
+			p.SearchFor = o.d
+			p.invalid = cmp.Or(p.invalid, checkDuration("AwaitAnswer", o.d))
 		case optRenewed:
 			p.Renews = true
 		case optShared:

@@ -15,6 +15,8 @@ const (
 	answerGrace = 200 * time.Millisecond
 	// ignoredAfter is the least time that a skipping block gives a node that answers only pings (SPEC.md 13.7).
 	ignoredAfter = 13 * time.Second
+	// lateAnswerFor is how long after its limit such a block also waits on a silent connection (SPEC.md 13.7).
+	lateAnswerFor = time.Second
 )
 
 // Options are those of an acquire. The caller has checked that the wire can carry them.
@@ -30,9 +32,11 @@ type Options struct {
 	IsQuiet bool
 	// IsInternal says that the key is the client's own: a claim, or the probe of once.
 	IsInternal bool
-	// AwaitsServer is for a block that is skipped if its key is busy. Its 200 ms don't end it while no
-	// server has served it (SPEC.md 13.7).
+	// AwaitsServer is for a call that skips its work if its key is busy. Its 200 ms don't end it while its answer is
+	// on its way or, if it does not queue, while no server has served it (SPEC.md 13.7).
 	AwaitsServer bool
+	// SearchFor limits how long such a call looks for a server if it does not queue. 0 leaves that to RetryFor.
+	SearchFor time.Duration
 	// EndWork becomes [Grant.EndWork].
 	EndWork func(cause error)
 }
@@ -168,7 +172,7 @@ func (a *acquire) onLimit() {
 		return
 	}
 	a.judgeService()
-	if a.AwaitsServer && a.search.endsUnserved && !a.isIgnored() {
+	if a.AwaitsServer && a.search.endsUnserved && a.mayStillBeServed() {
 		a.search.endsUnserved = false
 		a.limitAt = now + answerGrace
 		return
@@ -197,6 +201,10 @@ func (a *acquire) judgeService() {
 			s.note(a.request.conn.endpoint, "no answer in time")
 		}
 	}
+	// Older calls whose limits have passed too only show that the answers are slow. The key may have a share left.
+	if a.AwaitsServer && (a.state == acquireConfirming || !a.keyState.hasWaiter(a.m.now)) {
+		s.endsUnserved = true
+	}
 }
 
 // isBehind reports whether a request of some kind stands before the pending one, for its key on its connection.
@@ -221,9 +229,26 @@ func (r *request) hasCaller() bool {
 	return waits
 }
 
-// isIgnored reports whether a request is still unanswered when the search for a node would have ended.
-func (a *acquire) isIgnored() bool {
-	return a.request != nil && a.m.now-a.request.sent >= max(ignoredAfter, a.m.settings.RetryFor+MaxHeld)
+// mayStillBeServed reports whether a call that awaits its server goes on after its limit (SPEC.md 13.7).
+func (a *acquire) mayStillBeServed() bool {
+	now := a.m.now
+	retryFor := a.m.settings.RetryFor
+	isSent := a.state == acquireSent || a.state == acquireConfirming
+	switch {
+	case a.Wait < 0 && a.SearchFor == 0:
+		// It goes on, unless a server has ignored its request for as long as the search would take.
+		return a.request == nil || now-a.request.sent < max(ignoredAfter, retryFor+MaxHeld)
+	case a.Wait < 0 && now < a.began+a.SearchFor:
+		return true
+	case a.Wait > 0 && now < a.deadline+lateAnswerFor:
+		return isSent || len(a.silent) > 0
+	}
+	return isSent && a.request.conn.isUsable() && now < a.began+retryFor
+}
+
+// awaitsLateAnswer reports whether the wait is over, and only a silent connection can still decide the call.
+func (a *acquire) awaitsLateAnswer() bool {
+	return a.AwaitsServer && a.Wait > 0 && a.m.now >= a.deadline && len(a.silent) > 0
 }
 
 func (a *acquire) abandon(_ *Call, reason error) { a.giveUp(reason) }

@@ -127,7 +127,8 @@ func (a *acquire) timedOut(r *request, ans *answer) {
 		return
 	}
 	mayHaveBeenHeld := a.search.wasRefused && m.now-r.sent <= MaxHeld
-	if mayHaveBeenHeld && !a.AwaitsServer {
+	provesBusy := a.AwaitsServer && a.Wait < 0
+	if mayHaveBeenHeld && !provesBusy {
 		a.search.note(r.conn.endpoint, "answered that the wait is over, but may not have served")
 		a.search.endsUnserved = true
 	}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/stile-lock/stile/protocol"
@@ -41,6 +42,13 @@ func (s *keyState) queueOn(n *Conn, op protocol.Op) *queue {
 }
 
 func (s *keyState) acquiresOn(n *Conn) *queue { return s.queueOn(n, protocol.OpAcquire) }
+
+// hasWaiter reports whether an acquire is pending whose limit is still to come.
+func (s *keyState) hasWaiter(now Time) bool {
+	return slices.ContainsFunc(s.queues, func(q *queue) bool {
+		return q.len > 0 && q.head.item.op == protocol.OpAcquire && q.lastDeadline > now
+	})
+}
 
 // queueFor returns the queue that an A or a W joins.
 func (s *keyState) queueFor(r *request) *queue {

@@ -84,6 +84,10 @@ func (a *acquire) route() {
 		m.order.letGoOn(a.younger())
 		return
 	}
+	if a.awaitsLateAnswer() {
+		a.awaitConnection()
+		return
+	}
 	ahead, mayGo := a.requestAhead()
 	if !mayGo {
 		a.state = acquireBehind
@@ -244,8 +248,12 @@ func (a *acquire) endRound() {
 			return
 		}
 	}
+	a.awaitConnection()
+}
+
+func (a *acquire) awaitConnection() {
 	a.state = acquireAwaitsConnection
-	m.acquires.awaitingConnection.push(&a.waitLink, a)
+	a.m.acquires.awaitingConnection.push(&a.waitLink, a)
 }
 
 // survey is what the endpoints can do for an acquire.
