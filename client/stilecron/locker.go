@@ -24,6 +24,9 @@ var ErrLocked = errors.New("stilecron: the job is locked")
 // retryPause separates the attempts of a Lock while no server decides.
 const retryPause = 50 * time.Millisecond
 
+// leastSearch is how long each attempt looks for a server, so that a redirect from far away can be followed.
+const leastSearch = time.Second
+
 // unlockWait is how long an Unlock waits for a server.
 const unlockWait = 5 * time.Second
 
@@ -59,13 +62,14 @@ func NewLocker(locks *client.Client, prefix string, atLeast time.Duration, opts 
 }
 
 // Lock locks a job without queueing. It returns [ErrLocked], or an error of
-// [client.Client.TryAcquire]. While no server decides, it retries for half of
-// atLeast and a minute at most, so that a failover does not make every scheduler
-// skip the run.
+// [client.Client.TryAcquire]. It waits for a slow answer, as with [client.AwaitAnswer].
+// While no server decides, it retries for half of atLeast and a minute at most, so
+// that a failover does not make every scheduler skip the run.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	giveUp := time.Now().Add(min(l.atLeast/2, time.Minute))
 	for {
-		lock, err := l.locks.TryAcquire(ctx, l.key(job), l.opts...)
+		patience := client.AwaitAnswer(max(time.Until(giveUp), leastSearch))
+		lock, err := l.locks.TryAcquire(ctx, l.key(job), append(slices.Clip(l.opts), patience)...)
 		switch {
 		case err == nil:
 			return startRun(lock, l.atLeast), nil
