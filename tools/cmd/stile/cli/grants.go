@@ -28,7 +28,7 @@ type waiting struct {
 	Wait   *time.Duration `short:"w" placeholder:"DURATION" help:"Wait at most this long, like 10s. Default: no limit."`
 	NoWait bool           `short:"n" help:"Don't wait for KEY: fail at once if it is busy."`
 
-	awaitsNode bool // also with NoWait, see triesAgain
+	awaitsNode bool // also with NoWait, like a block that skips a busy key (SPEC.md 13.7)
 	quiet      bool // nothing is said of an outage, or of a wait for the own job
 }
 
@@ -111,8 +111,8 @@ func releaseWithinLease(ctx context.Context, lock *client.Locks) error {
 // hintAfter is how long an acquire waits before it prints a hint on a terminal.
 const hintAfter = 3 * time.Second
 
-// tryPause lies between the tries of --no-wait during an outage.
-const tryPause = 50 * time.Millisecond
+// leastSearch is how long a --no-wait that waits for a node looks for one, whatever --retry-for says.
+const leastSearch = time.Second
 
 // acquire acquires the keys. A signal cancels it.
 func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Duration, signals <-chan os.Signal, opts ...client.AcquireOption) (*client.Locks, error) {
@@ -128,14 +128,10 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 		stopLooking = a.sayIfOwnLock(c, keys...)
 	}
 	opts = append(opts, client.Wait(w.limit()), client.Lease(lease))
-	began := time.Now()
-	lock, err := c.AcquireAll(ctx, keys, opts...)
-	mayHold := false
-	for w.NoWait && w.awaitsNode && a.triesAgain(err, began, mayHold) {
-		mayHold = mayHold || client.OutcomeOf(err) == client.MayHaveHappened
-		time.Sleep(tryPause)
-		lock, err = c.AcquireAll(ctx, keys, opts...)
+	if w.awaitsNode || !w.NoWait {
+		opts = append(opts, client.AwaitAnswer(max(a.retryFor(defaultRetry), leastSearch)))
 	}
+	lock, err := c.AcquireAll(ctx, keys, opts...)
 	stopSaying()
 	stopLooking()
 	hint.Stop()

@@ -37,17 +37,6 @@ func (a *app) sayIfNoServer(c *client.Client) (stop func()) {
 	}
 }
 
-// triesAgain reports whether a --no-wait that has failed with err is repeated. Like a block that skips
-// a busy key, stile lock waits for a node, but not for the key (SPEC.md 13.7). mayHold says that an
-// earlier try may have been granted, so that the holder may be this process itself until its cancel arrives.
-func (a *app) triesAgain(err error, began time.Time, mayHold bool) bool {
-	e, failed := errors.AsType[*client.Error](err)
-	if !failed || !errors.Is(err, client.ErrTimeout) || time.Since(began) >= a.retryFor(defaultRetry) {
-		return false
-	}
-	return e.Unserved || (mayHold && e.By == a.name())
-}
-
 // deliver repeats a keep or a release, which the client gives up after 5 s, for a --retry-for that the user has given.
 // It doesn't cut the first try short, because a script may set a short STILE_RETRY_FOR for its acquires.
 func (a *app) deliver(send func(context.Context) error) error {
