@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setImmediate as drain } from "node:timers/promises";
-import { LeaseLostError, StileError } from "../src/errors.js";
+import { LeaseLostError, NotGrantedError, StileError, UnsupportedError } from "../src/errors.js";
 import { Acquire } from "../src/machine/acquire.js";
 import type { Notify } from "../src/machine/call.js";
 import type { Conn } from "../src/machine/conn.js";
@@ -147,11 +147,14 @@ class Faulty {
 				const answer = query?.result?.answer;
 				return answer?.op === "W" ? { token: BigInt(answer.token), value: answer.value, expiresInMs: answer.leaseMs } : null;
 			},
-			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared }) => {
+			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared, share = 1 }) => {
 				let acquire: Acquire | undefined;
 				await this.call((notify) => {
 					const wait = waitMs === undefined ? 0 : Math.ceil(waitMs) || -1;
-					acquire = new Acquire(machine, key, wait, leaseMs, notify, shared ? 0 : 1);
+					acquire = new Acquire(machine, key, wait, leaseMs, notify, shared ? 0 : share);
+					if (key === "job") {
+						acquire.markAsSkipping();
+					}
 					machine.begin(acquire, world.now);
 				});
 				return this.lock(acquire?.grant as Grant, renew);
@@ -404,4 +407,38 @@ test("a record of the same period gives no warning, also when the clocks change"
 			}
 		}
 	}
+});
+
+type Skipper = (host: JobHost<JobLock>, options: { waitMs: number; share: number }) => Promise<string>;
+
+const runOnce: Skipper = async (host, options) => (await new Job(host, "job", 20_000, () => {}, options).run()).outcome;
+const skippers: Record<string, Skipper> = {
+	runOnce,
+	"runOnce without values": (host, options) =>
+		runOnce({ ...host, holder: () => Promise.reject(new UnsupportedError("no values")) }, options),
+	runIfFree: (host, options) =>
+		host.acquire("job", options).then(
+			() => "ran",
+			(error) => (error instanceof NotGrantedError && !error.unserved ? "busy" : Promise.reject(error)),
+		),
+};
+
+test("if answers take 300 ms, work is skipped only on a busy key (SPEC.md 13.7)", async () => {
+	const wrong: string[] = [];
+	const cases = [0, 50, 400, 1000, 2200].flatMap((waitMs) => [1, 2].map((share) => ({ waitMs, share })));
+	for (const [name, call] of Object.entries(skippers)) {
+		for (const options of cases) {
+			for (const expected of ["ran", "busy"]) {
+				const faulty = new Faulty(() => 0);
+				faulty.table.received({}, `A ${expected === "busy" ? "job" : "door"} 0 30`, faulty.world.now);
+				faulty.world.way = 150;
+				faulty.hasNews = true; // a job without values begins with a rejected promise
+				const outcome = await play(faulty, 5000, call(faulty.host("a", 0), options).catch(String));
+				if (outcome !== expected) {
+					wrong.push(`${name} ${JSON.stringify(options)}: ${outcome}, not ${expected}`);
+				}
+			}
+		}
+	}
+	assert.deepEqual(wrong, []);
 });

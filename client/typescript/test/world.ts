@@ -179,7 +179,7 @@ export class World {
 
 	acquire(
 		key: string,
-		{ wait = 0, lease = 30_000, renews = false, share = 1, leads = false, awaitsNode = false } = {},
+		{ wait = 0, lease = 30_000, renews = false, share = 1, leads = false, awaitsNode = false, skips = false } = {},
 	): Caller & { call: Acquire } {
 		const caller = new Caller();
 		const onEnd = (error: StileError | undefined) => {
@@ -193,6 +193,9 @@ export class World {
 		};
 		const call = new Acquire(this.machine, key, wait, lease, onEnd, share);
 		call.awaitsNode = awaitsNode;
+		if (skips) {
+			call.markAsSkipping();
+		}
 		this.act(() => this.machine.begin(call, this.now));
 		return Object.assign(caller, { call });
 	}

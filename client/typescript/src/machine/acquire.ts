@@ -14,6 +14,7 @@ import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
 const MAX_RESTARTS = 10;
+const SLOW_ANSWER_GRACE = 1000; // the least time after the wait for a call that waits for its answer (SPEC.md 13.7)
 
 /** What an acquire needs of the machine. */
 export interface AcquireHost extends SearchHost {
@@ -53,7 +54,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	number = ++this.machine.calls;
 	/** Set for one of several tries in one write. It is sent once, on this connection, and never moves on. */
 	only: Conn | undefined;
-	/** Set for a try that waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
+	/** Set for a call that skips work: its 200 ms don't end it while its request is pending (SPEC.md 13.7). */
+	awaitsAnswer = false;
+	/** Set for a try that also waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
 	awaitsNode = false;
 	/** Set if the key is the client's own: a claim, or the probe of once. */
 	isInternal = false;
@@ -109,6 +112,12 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		return this.waitMs === wire.NO_QUEUE;
 	}
 
+	/** Marks the call as one that skips work if the key is busy (SPEC.md 13.7). */
+	markAsSkipping(): void {
+		this.awaitsAnswer = true;
+		this.awaitsNode = this.triesOnce;
+	}
+
 	override start(now: number): void {
 		this.machine.orders.set(this.key, this.order);
 		this.order.calls++;
@@ -155,6 +164,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			return;
 		}
 		if (this.machine.closed || this.returnsToSilent() || this.stopsAtTarget(now)) {
+			return;
+		}
+		if (this.awaitsSilentAnswer(now)) {
+			this.machine.waitingForConnection.add(this);
 			return;
 		}
 		const earlier = this.order.before(this);
@@ -573,7 +586,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
-		if (this.awaitsNode && this.stillAwaitsNode(now)) {
+		const goesOn = this.awaitsNode ? this.stillAwaitsNode(now) : this.awaitsAnswer && this.stillAwaitsAnswer(now);
+		if (goesOn) {
 			this.setLimit(now + ANSWER_GRACE);
 			return;
 		}
@@ -588,16 +602,41 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.setLimit(this.deadline + ANSWER_GRACE);
 			return;
 		}
-		if (this.request && !this.unconfirmed) {
-			// An older request for the key may explain the missing answer.
-			const first = this.request.conn.acquires(this.key).find(({ owner }) => !(owner as Acquire).done);
-			if (first === this.request) {
-				this.note(this.request.conn, "no answer in time");
-				this.timeOut(true, now);
-				return;
-			}
+		if (this.request && this.isOverdue(this.request, now)) {
+			this.note(this.request.conn, "no answer in time");
+			this.timeOut(true, now);
+			return;
 		}
 		this.timeOut(!this.request && !this.order.before(this).some(isQueued), now);
+	}
+
+	/** Whether no older request for the key explains the missing answer. */
+	private isOverdue(request: Request, now: number): boolean {
+		if (this.awaitsAnswer) {
+			return !this.isHeldBack(request, now);
+		}
+		const first = request.conn.acquires(this.key).find(({ owner }) => !(owner as Acquire).done);
+		return !this.unconfirmed && first === request;
+	}
+
+	/** The longer limit is for a node that answers pings, and never the request. */
+	private stillAwaitsAnswer(now: number): boolean {
+		const { request } = this;
+		const graceEnds = this.deadline + SLOW_ANSWER_GRACE;
+		if (!request) {
+			return this.awaitsSilentAnswer(now) && now < graceEnds;
+		}
+		const retryEnds = this.began + (this.machine.retryForMs ?? RETRY_FOR);
+		const limit = request.conn.isUsable ? Math.max(graceEnds, retryEnds) : graceEnds;
+		return now < limit && !this.isHeldBack(request, now);
+	}
+
+	/**
+	 * Whether the wait is over, and only a silent connection can still answer. A slow connection falls silent after each ping,
+	 * until the answer to that ping arrives (SPEC.md 13.3).
+	 */
+	private awaitsSilentAnswer(now: number): boolean {
+		return this.awaitsAnswer && !this.awaitsNode && now >= this.deadline && this.asked.size > 0;
 	}
 
 	/** The search ends such a call. The limit here is only for a node that answers pings, and never the request. */
@@ -612,12 +651,18 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		if (!request) {
 			return this.order.before(this).some(isQueued);
 		}
-		if (this.unconfirmed || now < request.sent + ANSWER_GRACE) {
+		return now >= request.sent + ANSWER_GRACE && this.isHeldBack(request, now);
+	}
+
+	/** Whether an older request that still waits stands before this one on its connection (SPEC.md 3.3). */
+	private isHeldBack(request: Request, now: number): boolean {
+		if (this.unconfirmed) {
 			return false;
 		}
 		const older = request.conn.acquires(this.key).filter(({ order }) => order < request.order);
 		// Without resume, a call that was given up stays in the queue.
-		return older.some(({ owner }) => owner instanceof Acquire && !owner.triesOnce && !(owner.done && request.conn.resumes));
+		const stillWaits = (call: Acquire): boolean => now < call.deadline && !(call.done && request.conn.resumes);
+		return older.some(({ owner }) => owner instanceof Acquire && stillWaits(owner));
 	}
 
 	private timeOut(isUnserved: boolean, now: number, holding?: wire.Holding): void {
