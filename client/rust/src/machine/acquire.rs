@@ -34,6 +34,8 @@ use crate::error::{Error, ErrorKind};
 
 /// How long an answer may take after the caller's limit.
 const ANSWER_GRACE: Duration = Duration::from_millis(200);
+/// The least time after the limit for a call that waits for its answer (SPEC.md 13.7).
+const SLOW_ANSWER_GRACE: Duration = Duration::from_secs(1);
 /// A server that is not active holds a request for less than this (SPEC.md 12.3).
 const MAX_HELD: Duration = Duration::from_secs(3);
 const MAX_RESTARTS: u32 = 10;
@@ -52,7 +54,9 @@ pub(crate) struct Options {
     pub leader: bool,
     /// The work stops when the lock is lost, so a closing client waits for the release.
     pub scoped: bool,
-    /// The try waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7).
+    /// The call skips work, so its 200 ms don't end it while its request is pending (SPEC.md 13.7).
+    pub awaits_answer: bool,
+    /// The try also waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7).
     pub awaits_node: bool,
     /// The hook hears of the call and its lock.
     pub observed: bool,
@@ -103,7 +107,7 @@ pub(super) struct Acquire {
     options: Options,
     began: Time,
     deadline: Time,
-    /// For a try that waits for a node: when its present 200 ms began.
+    /// For a call that waits for its answer: when its present 200 ms began.
     grace_from: Time,
     /// When the client asks who is in the way.
     warn_at: Time,
@@ -433,18 +437,31 @@ impl Acquire {
     fn limit(&self) -> Time {
         if self.second_try.is_waiting() {
             NEVER // The release and the cancel have limits of their own.
-        } else if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
-            let deadline = self.set.as_ref().map_or(self.deadline, |set| set.deadline);
-            deadline.max(self.grace_from).saturating_add(ANSWER_GRACE)
+        } else if self.has_grace() {
+            self.callers_deadline().max(self.grace_from).saturating_add(ANSWER_GRACE)
         } else {
             self.deadline
         }
     }
 
+    fn has_grace(&self) -> bool {
+        let is_try = self.options.wait == Some(Duration::ZERO);
+        is_try || self.pending().is_some() || self.may_hear_from_silent()
+    }
+
+    fn callers_deadline(&self) -> Time {
+        self.set.as_ref().map_or(self.deadline, |set| set.deadline)
+    }
+
+    /// Whether the call waits for a silent connection beyond its limit. A slow connection falls
+    /// silent after each ping, until the answer to that ping arrives (SPEC.md 13.3).
+    fn may_hear_from_silent(&self) -> bool {
+        self.options.awaits_answer && !self.options.awaits_node && !self.attempt.hedged.is_empty()
+    }
+
     fn limit_passed(&mut self, m: &mut Machine) {
-        if self.options.awaits_node && self.still_awaits_node(m) {
-            self.grace_from = m.now;
-            return;
+        if self.options.awaits_answer {
+            return self.await_answer_or_time_out(m);
         }
         let State::Asking(position) = self.state else {
             return self.time_out(self.is_passing && !self.declined, None, None, m);
@@ -458,21 +475,53 @@ impl Acquire {
         self.time_out(is_held_back, Some(position), None, m);
     }
 
-    /// The search ends such a call. The limit here is only for a node that answers pings, and never
-    /// the request.
-    fn still_awaits_node(&self, m: &mut Machine) -> bool {
-        let limit = m.retry_for().max(DEFAULT_RETRY_FOR).saturating_add(MAX_HELD);
-        m.now - self.unserved_since < limit && !self.is_behind_own_wait(m)
+    fn await_answer_or_time_out(&mut self, m: &mut Machine) {
+        let is_held_back = self.is_behind_own_wait(m);
+        if !is_held_back && m.now < self.gives_up_at(m) {
+            self.grace_from = m.now;
+            return;
+        }
+        let State::Asking(position) = self.state else {
+            return self.time_out(is_held_back, None, None, m);
+        };
+        self.note(position.conn, "no answer in time".into(), m);
+        self.time_out(is_held_back, Some(position), None, m);
+    }
+
+    /// Returns when a call that skips work stops waiting for its answer. The longer limits are only
+    /// for a node that answers pings, and never the request.
+    fn gives_up_at(&self, m: &Machine) -> Time {
+        if self.options.awaits_node {
+            let limit = m.retry_for().max(DEFAULT_RETRY_FOR).saturating_add(MAX_HELD);
+            return self.unserved_since.saturating_add(limit);
+        }
+        let grace_ends = self.callers_deadline().saturating_add(SLOW_ANSWER_GRACE);
+        match self.pending().map(|request| m.pool.usable(request.conn)) {
+            Some(Some(_)) => grace_ends.max(self.began.saturating_add(m.retry_for())),
+            None if !self.may_hear_from_silent() => m.now,
+            _ => grace_ends,
+        }
     }
 
     /// Whether an earlier call of this client waits for the key, and so holds this one back.
-    fn is_behind_own_wait(&self, m: &mut Machine) -> bool {
-        let State::Asking(position) = self.state else { return self.is_passing && !self.declined };
-        m.pool.open(position.conn).acquires(&self.key).any(|older| {
-            let Some(Owner::Acquire(id)) = older.owner else { return false };
-            let waits = |call: &Self| call.options.wait != Some(Duration::ZERO);
-            older.position.index < position.index && m.acquires.get(&id).is_some_and(waits)
-        })
+    fn is_behind_own_wait(&self, m: &Machine) -> bool {
+        let still_waits = |request: &Request| {
+            let Some(Owner::Acquire(id)) = request.owner else { return false };
+            m.acquires.get(&id).is_some_and(|call| m.now < call.deadline)
+        };
+        let mut conns = m.pool.endpoints.iter().filter_map(Endpoint::live);
+        match self.state {
+            State::Asking(own) => {
+                let conn = conns.find(|conn| conn.id == own.conn);
+                let requests = conn.into_iter().flat_map(|conn| conn.acquires(&self.key));
+                requests.filter(|request| request.position.index < own.index).any(still_waits)
+            }
+            State::Waiting => {
+                let mut requests = conns.flat_map(|conn| conn.acquires(&self.key));
+                self.is_passing && !self.declined && requests.any(still_waits)
+            }
+            State::Confirming(..) | State::Done => false,
+        }
     }
 
     fn time_out(

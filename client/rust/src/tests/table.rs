@@ -1,5 +1,5 @@
 //! A model of a server's lock table: queues, leases, nonces and the order of answers, values,
-//! records and watchers. No shares.
+//! records and watchers. A key that has no plain holder grants any number of permits.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -46,6 +46,8 @@ struct Key {
 #[derive(Default)]
 pub struct Table {
     keys: BTreeMap<String, Key>,
+    /// The tokens of permits, which never expire.
+    permits: HashSet<String>,
     last_token: u64,
     last_nonce: u64,
     /// No renewal reaches beyond this, as under an account's `max-hold`.
@@ -108,7 +110,18 @@ impl Table {
         let max_lease = self.max_lease.unwrap_or(Duration::MAX);
         let granted = |lease| parse_lease(lease).min(max_lease);
         match *fields {
-            ["A", _, wait, lease, nonce] => key.acquire(conn, wait, granted(lease), nonce, value),
+            ["A", _, _, lease, _, _share] if key.holder.is_none() => {
+                self.last_token += 1;
+                self.permits.insert(self.last_token.to_string());
+                let lease = granted(lease).as_secs();
+                self.answers.push((conn, format!("A {name} {} {lease}", self.last_token)));
+            }
+            ["R" | "K", _, token, ..] if self.permits.contains(token) => {
+                self.answers.push((conn, fields.join(" ")));
+            }
+            ["A", _, wait, lease, nonce, ..] => {
+                key.acquire(conn, wait, granted(lease), nonce, value)
+            }
             ["A", _, wait, lease] => {
                 self.last_nonce += 1;
                 key.acquire(conn, wait, granted(lease), &self.last_nonce.to_string(), value);

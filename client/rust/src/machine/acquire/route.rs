@@ -84,6 +84,11 @@ impl Acquire {
             self.state = State::Asking(hedged.remove(index));
             return;
         }
+        if self.may_hear_from_silent() && m.now >= self.deadline {
+            // No request goes out after the limit (SPEC.md 13.7).
+            m.awaiting_connection.insert(self.owner());
+            return;
+        }
         let calls = self.calls(m);
         if calls.is_some_and(|calls| calls.holds_back(self.id)) {
             return;
