@@ -48,6 +48,12 @@ class SlowAnswerTest {
     public Optional<String> wait1000(String key) {
       return Optional.of(key);
     }
+
+    @WithLock(key = "#p0", waitFor = "2200ms")
+    @SkipIfBusy
+    public Optional<String> wait2200(String key) {
+      return Optional.of(key);
+    }
   }
 
   @AutoClose private final TestServer node = new TestServer();
@@ -71,10 +77,16 @@ class SlowAnswerTest {
   private void callSideBySide(Jobs jobs) throws Exception {
     Map<String, Function<String, Optional<String>>> methods =
         Map.of(
-            "0", jobs::withoutWait,
-            "50", jobs::wait50,
-            "400", jobs::wait400,
-            "1000", jobs::wait1000);
+            "0",
+            jobs::withoutWait,
+            "50",
+            jobs::wait50,
+            "400",
+            jobs::wait400,
+            "1000",
+            jobs::wait1000,
+            "2200",
+            jobs::wait2200);
     List<StileLock> busy = new ArrayList<>();
     var calls = new LinkedHashMap<String, Future<Optional<String>>>();
     for (var method : methods.entrySet()) {

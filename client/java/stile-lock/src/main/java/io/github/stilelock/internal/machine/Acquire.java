@@ -19,7 +19,7 @@ public final class Acquire extends Seeker<Grant> {
   private static final int MAX_RESTARTS = 10;
 
   /** How long after its limit a call that skips work waits for any answer: SPEC.md 13.7. */
-  private static final long SLOW_ANSWER_GRACE = 1200 * MILLISECOND;
+  private static final long SLOW_ANSWER_GRACE = 1000 * MILLISECOND;
 
   private final Timers.Timer limit;
 
@@ -169,6 +169,10 @@ public final class Acquire extends Seeker<Grant> {
     pending = nonce.takeRevived();
     if (pending != null) {
       line().sent(this, pending);
+      return;
+    }
+    if (now >= deadline && awaitsStranded()) {
+      waitIn(machine.awaitingConnection);
       return;
     }
     Pending ahead = line().ahead(this);
@@ -428,9 +432,7 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   public void silent(Pending request, long now) {
-    // No time is left to ask elsewhere, and a distant node falls silent at each ping: SPEC.md 13.3.
-    boolean awaitsLastAnswer = terms.skipsWork() && !awaitsNode && now >= deadline;
-    if (request == pending && !request.proof.isEmpty() && !awaitsLastAnswer) {
+    if (request == pending && !request.proof.isEmpty()) {
       nonce.stranded.add(request);
       moveOn(request, "silent", now);
     }
@@ -507,8 +509,7 @@ public final class Acquire extends Seeker<Grant> {
       limit.set(deadline + ANSWER_GRACE);
       return;
     }
-    boolean mayBeAnswered = awaitsNode || pending != null;
-    boolean awaitsAnswer = terms.skipsWork() && mayBeAnswered && !isBehindWaitingAcquire(now);
+    boolean awaitsAnswer = awaitsAnswer(now);
     if (awaitsAnswer && now < givesUpAt()) {
       limit.set(Math.min(now + ANSWER_GRACE, givesUpAt()));
       return;
@@ -521,17 +522,29 @@ public final class Acquire extends Seeker<Grant> {
     timeOut(unserved, null, now);
   }
 
+  /** Whether the call skips work, and an answer may still come that need not wait for the key. */
+  private boolean awaitsAnswer(long now) {
+    if (pending == null && !awaitsNode) {
+      return awaitsStranded();
+    }
+    return terms.skipsWork() && !isBehindWaitingAcquire(now);
+  }
+
+  /** A distant node falls silent at each ping, and may answer soon after: SPEC.md 13.7. */
+  private boolean awaitsStranded() {
+    return terms.skipsWork() && !awaitsNode && !nonce.stranded.isEmpty();
+  }
+
   /** Returns when a call that skips work stops waiting for its answer: SPEC.md 13.7. */
   private long givesUpAt() {
-    if (pending == null) {
-      return NEVER; // The search ends the call if it finds no node.
-    }
     if (awaitsNode) {
-      return route.overdueAt();
+      // The search ends the call if it finds no node, but not if a node answers only the pings.
+      return pending == null ? NEVER : route.overdueAt();
     }
     long endOfGrace = deadline + SLOW_ANSWER_GRACE;
     long endOfRetries = began + machine.settings.retryForOrDefault().toNanos();
-    return pending.connection.isUsable() ? Math.max(endOfGrace, endOfRetries) : endOfGrace;
+    boolean isUsable = pending != null && pending.connection.isUsable();
+    return isUsable ? Math.max(endOfGrace, endOfRetries) : endOfGrace;
   }
 
   /** Whether an older acquire of the key explains the missing answer: SPEC.md 3.3. */

@@ -107,7 +107,7 @@ class SlowAnswerTest implements Once.Host {
   static List<Arguments> calls() {
     var calls = new ArrayList<Arguments>();
     for (Form form : Form.values()) {
-      for (long waitMillis : List.of(0, 50, 400, 1000)) {
+      for (long waitMillis : List.of(0, 50, 400, 1000, 2200)) {
         calls.add(Arguments.of(form, waitMillis, Outcome.RAN));
         calls.add(Arguments.of(form, waitMillis, Outcome.BUSY));
       }
@@ -137,6 +137,15 @@ class SlowAnswerTest implements Once.Host {
     assertThat(outcomeOf(second)).isEqualTo(Outcome.RAN);
   }
 
+  /** The connection is silent from 1.2 s to 1.3 s, and the limit falls into that time. */
+  @Test
+  void requestOnASilentConnectionIsAwaited() {
+    await(world.start(terms(5000, 1)).result);
+    server.dropsDials = true;
+    server.connections.get(1).fail("connection reset", world.now);
+    assertThat(outcomeOf(world.start(terms(1250, 1).ifFree()))).isEqualTo(Outcome.BUSY);
+  }
+
   @Test
   void confirmationOfALateGrantIsAwaited() {
     var shortLease = new Terms("job", 50, 500, 1, false, false);
@@ -155,9 +164,9 @@ class SlowAnswerTest implements Once.Host {
   @ParameterizedTest
   @CsvSource({
     "IF_FREE,         50,    only pings, 10000",
-    "IF_FREE,         20000, only pings, 21200",
+    "IF_FREE,         20000, only pings, 21000",
     "IF_FREE,         50,    frozen,     1250",
-    "IF_FREE,         1000,  frozen,     2200",
+    "IF_FREE,         1000,  frozen,     2000",
     "IF_FREE,         400,   no-active,  400",
     "ONCE,            0,     only pings, 13300",
     "ONCE,            0,     no-active,  10010",
