@@ -103,7 +103,8 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	called := time.Now()
 	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
-	o.AwaitsServer = true  // or the next look could take the grant of a cancelled request for another holder
+	o.AwaitsServer = true // or the next look could take the grant of a cancelled request for another holder
+	o.SearchFor = max(c.cfg.retryFor, time.Second)
 	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
 	if err != nil {
@@ -209,14 +210,17 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 		case o.exact:
 			o.Wait = min(o.Wait, onceWait)
 		}
+		asked := time.Now()
 		l, err := o.c.acquireTraced(ctx, o.key, o.params)
 		e, _ := errors.AsType[*Error](err)
 		if e == nil || e.Err != ErrTimeout {
 			return l, OnceResult{}, err
 		}
+		// The wait for an answer counts towards RetryFor, or a server that ignores the call would get that time twice.
+		hasUsedRetryFor := o.Wait < o.c.cfg.retryFor && time.Since(asked) >= o.c.cfg.retryFor
 		switch unserved = e.Unserved; {
 		case o.exact:
-		case unserved && time.Since(o.waitEnds) >= o.c.cfg.retryFor:
+		case unserved && (hasUsedRetryFor || time.Since(o.waitEnds) >= o.c.cfg.retryFor):
 			return nil, OnceResult{}, err
 		case !unserved && (o.Wait < 0 || o.Wait > machine.MaxHeld && len(e.Addrs) == 0 && !time.Now().Before(o.waitEnds)):
 			// Any other T may be that of a node that only holds requests (SPEC.md 12.3).

@@ -130,3 +130,16 @@ func TestAwaitAnswerLimitsTheSearchAndNotTheAnswer(t *testing.T) {
 		wantErr(t, err, ErrInvalid, DidNotHappen)
 	})
 }
+
+func TestAJobWithAShareGivesANodeItsRetryForOnlyOnce(t *testing.T) {
+	for _, wait := range []time.Duration{-1, time.Second} {
+		virtual(t, func(w *world) {
+			w.server("n0:1", silent)
+			_, err := w.client("n0:1").RunOnce(bg, "k", Every(time.Minute), noWork, Wait(wait), Share(2))
+			if !timedOutUnserved(err) {
+				t.Errorf("the error is %v", err)
+			}
+			w.wantMs("it returned", 10_000)
+		})
+	}
+}
