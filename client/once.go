@@ -103,8 +103,7 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	called := time.Now()
 	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
-	o.AwaitsServer = true // or the next look could take the grant of a cancelled request for another holder
-	o.SearchFor = max(c.cfg.retryFor, time.Second)
+	o.AwaitsServer = true  // or the next look could take the grant of a cancelled request for another holder
 	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
 	if err != nil {
@@ -209,6 +208,9 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 			o.Wait = protocol.NoQueue
 		case o.exact:
 			o.Wait = min(o.Wait, onceWait)
+		}
+		if !o.exact {
+			o.SearchFor = max(o.c.cfg.retryFor, time.Second) // no look has found a server that answers
 		}
 		asked := time.Now()
 		l, err := o.c.acquireTraced(ctx, o.key, o.params)

@@ -143,3 +143,20 @@ func TestAJobWithAShareGivesANodeItsRetryForOnlyOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOutageAfterTheLookEndsAJobWithinRetryFor(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:1", silent, values)
+		s.script(func(c *sconn, r request4) {
+			if r.op == opW {
+				c.send("E W k not-held")
+				return
+			}
+			s.stop()
+		})
+		_, err := w.client("n0:1", RetryFor(30*time.Second)).RunOnce(bg, "k", Every(time.Minute), noWork, Wait(-1))
+		if !errors.Is(err, ErrNoConnection) || w.ms() > 30_000 {
+			t.Errorf("%v, after %d ms", err, w.ms())
+		}
+	})
+}
