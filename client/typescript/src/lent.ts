@@ -16,25 +16,6 @@ export function copyOptions<T>(options: T, known: readonly string[]): T {
 	return copy;
 }
 
-/** Copies options of TLS. A context and a function stay shared. So does a getter, which may return a renewed certificate. */
-export function copyTls<T extends object>(options: T): T {
-	const properties: PropertyDescriptorMap = Object.getOwnPropertyDescriptors(options);
-	for (const property of Object.values(properties)) {
-		if (property.get) {
-			property.get = property.get.bind(options);
-		} else if ("value" in property) {
-			property.value = Array.isArray(property.value) ? property.value.map(copyTlsItem) : copyBytes(property.value);
-		}
-	}
-	return Object.defineProperties({}, properties) as T;
-}
-
-/** A list of `key` or `pfx` may wrap its items, as in `{ pem, passphrase }`. */
-function copyTlsItem(item: unknown): unknown {
-	const isWrapper = typeof item === "object" && item !== null && ("pem" in item || "buf" in item);
-	return isWrapper ? copyTls(item) : copyBytes(item);
-}
-
 export function copySecret(secret: Secret | undefined): Secret | undefined {
 	return isFileUrl(secret) ? new URL(secret.href) : secret;
 }

@@ -10,7 +10,6 @@ import * as tls from "node:tls";
 import { pathToFileURL } from "node:url";
 import { update } from "../src/fence.js";
 import { type ClockPeriod, connect, type Lock } from "../src/index.js";
-import { toTls } from "../src/options.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
 
 const patient = { log: () => {}, connectTimeoutMs: 30_000, retryForMs: 60_000 };
@@ -44,7 +43,7 @@ test("the addresses and the URL of the secret may change after connect", async (
 	assert.match(hellos[3] ?? "", /\bsesame\b/);
 });
 
-test("the options of TLS and their bytes may change after connect", async (t) => {
+test("the options of TLS stay shared, so that a program can renew its certificates", async (t) => {
 	await using server = await startTestServer();
 	const pem = readFileSync(new URL("../../test/tls.pem", import.meta.url));
 	const front = tls.createServer({ cert: pem, key: pem }, (socket) => {
@@ -54,33 +53,12 @@ test("the options of TLS and their bytes may change after connect", async (t) =>
 	});
 	await once(front.listen(0, "127.0.0.1"), "listening");
 	t.after(() => void front.close());
-	const ca = Buffer.from(pem);
-	const options = { ca: [ca], servername: "localhost" };
+	const options: tls.ConnectionOptions = { servername: "localhost" };
 	const { port } = front.address() as net.AddressInfo;
 	await using locks = connect(`127.0.0.1:${port}`, { connectTimeoutMs: 30_000, log: () => {}, tls: options });
-	ca.fill(0);
-	options.ca.pop();
-	options.servername = "other.example";
+	await assert.rejects(locks.acquire("door"), /self-signed/);
+	options.ca = pem;
 	assert.equal(await locks.lock("door", (lock) => lock.held), true);
-});
-
-test("a TLS context and a getter stay shared, and a wrapped key is copied", () => {
-	const pem = readFileSync(new URL("../../test/tls.pem", import.meta.url));
-	const secureContext = tls.createSecureContext();
-	const wrapped = { pem: Buffer.from(pem) };
-	let current = "";
-	const kept = toTls({
-		secureContext,
-		key: [wrapped],
-		get cert() {
-			return current;
-		},
-	});
-	wrapped.pem.fill(0);
-	current = "renewed";
-	assert.equal(kept?.secureContext, secureContext);
-	assert.equal(kept?.cert, "renewed");
-	assert.deepEqual(kept?.key, [{ pem }]);
 });
 
 test("acquire and acquireAll keep no option, value or list of keys", async () => {
