@@ -144,8 +144,8 @@ def test_an_outage_ends_the_call_in_time_and_never_as_busy(name: str, wait: floa
     [
         ("run_if_free", 1, None, 10),
         ("run_if_free", 1, 30.1, 30.1),
-        ("run_if_free", 1, 0, 2.2),
-        ("run_if_free", 20, None, 21.2),
+        ("run_if_free", 1, 0, 2.0),
+        ("run_if_free", 20, None, 21.0),
         ("run_once", 0, None, 13.3),
         ("run_once with a share", 1, None, 10),
     ],

@@ -21,7 +21,7 @@ from .shortened import with_length
 from .timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
-SLOW_ANSWER_GRACE = 1.2  # the least such time for a call that waits for its answer (SPEC.md 13.7)
+SLOW_ANSWER_GRACE = 1.0  # the least such time for a call that waits for its answer (SPEC.md 13.7)
 SAME_LIMIT = 0.05  # an answer may be held back for so long
 QUICK_BARRIER = 0.1  # it is not taken off the wait in the first request
 MAX_RESTARTS = 10
