@@ -18,8 +18,6 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import Any
 
-from ._copies import copies
-
 __all__ = ["StaleToken", "update", "update_async"]
 
 _PLACEHOLDERS = {"qmark": "?", "format": "%s", "pyformat": "%s", "numeric_dollar": "${}"}
@@ -64,7 +62,6 @@ def update(
     _check(_execute(connection, statement, values), table, row, token)
 
 
-@copies("row", "changes")
 async def update_async(
     connection: Any,
     table: str,
