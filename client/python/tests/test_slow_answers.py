@@ -245,3 +245,14 @@ def test_every_form_waits_for_its_answer(stile_node: str) -> None:
     held: list[stile.AsyncLock] = []
     near = stile.AsyncClient(stile_node, retry_for=60)
     asyncio.run(main())
+
+
+def test_a_job_with_a_share_and_without_a_wait_rides_out_a_node_that_stands_still() -> None:
+    world = far()
+    server = world.servers["s1:1"]
+    server.silent = True
+    call = start(world, "run_once with a share", 0)
+    world.run(7)
+    server.silent = False
+    world.run(5)
+    assert outcome(call) == "ran"

@@ -1,6 +1,6 @@
 /** A job that runs on one machine per period (SPEC.md 13.23). */
 import { randomBytes } from "node:crypto";
-import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
+import { NoConnectionError, NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { checkResult } from "./lazy.js";
 import { COUNTED } from "./machine/grant.js";
 import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
@@ -44,7 +44,8 @@ export interface JobHost<L extends JobLock> {
 	holder(): Promise<{ token: bigint; value: string | undefined; expiresInMs: number } | null>;
 	/** The tokens of the key whose release by this client was unanswered at the call. */
 	readonly released?: readonly bigint[] | undefined;
-	acquire(key: string, options: AcquireOptions): Promise<L>;
+	/** `isRepeated` says that the job repeats the acquire while no node serves, so that the acquire does not wait for one. */
+	acquire(key: string, options: AcquireOptions, isRepeated?: boolean): Promise<L>;
 	/** Releases a record. */
 	remove(token: bigint): Promise<void>;
 }
@@ -160,18 +161,24 @@ export class Job<L extends JobLock> {
 	private async runWithoutRecord(): Promise<OnceResult> {
 		// The wait is for other machines. It must not cut short the search for a server.
 		const retryFor = Math.min(this.host.retryForMs, this.period.leaseMs / 2 - this.waitMs);
-		for (;;) {
-			const lock = await this.take(this.waitMs, retryFor);
-			if (lock !== "unserved") {
-				return lock === "taken" ? { outcome: "busy" } : await this.runUnder(lock, false);
+		// A node that stands still also lets the dials fail.
+		const forgiveDials = (error: unknown): "unserved" => {
+			if (error instanceof NoConnectionError && this.host.monotonic() < this.began + retryFor) {
+				return "unserved";
 			}
+			throw error;
+		};
+		let lock = await this.take(this.waitMs, retryFor, true);
+		while (lock === "unserved") {
+			lock = await this.take(this.waitMs, retryFor, true).catch(forgiveDials);
 		}
+		return lock === "taken" ? { outcome: "busy" } : await this.runUnder(lock, false);
 	}
 
 	/** A wait that no server has served is an error once the call is `retryFor` old. */
-	private async take(waitMs: number, retryFor: number): Promise<L | "taken" | "unserved"> {
+	private async take(waitMs: number, retryFor: number, isRepeated = false): Promise<L | "taken" | "unserved"> {
 		try {
-			return await this.host.acquire(this.key, { ...this.options, waitMs });
+			return await this.host.acquire(this.key, { ...this.options, waitMs }, isRepeated);
 		} catch (error) {
 			if (error instanceof NotGrantedError && (!error.unserved || this.host.monotonic() < this.began + retryFor)) {
 				return error.unserved ? "unserved" : "taken";

@@ -147,13 +147,13 @@ class Faulty {
 				const answer = query?.result?.answer;
 				return answer?.op === "W" ? { token: BigInt(answer.token), value: answer.value, expiresInMs: answer.leaseMs } : null;
 			},
-			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared, share = 1 }) => {
+			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared, share = 1 }, isRepeated) => {
 				let acquire: Acquire | undefined;
 				await this.call((notify) => {
 					const wait = waitMs === undefined ? 0 : Math.ceil(waitMs) || -1;
 					acquire = new Acquire(machine, key, wait, leaseMs, notify, shared ? 0 : share);
 					if (key === "job") {
-						acquire.markAsSkipping();
+						acquire.markAsSkipping(isRepeated);
 					}
 					machine.begin(acquire, world.now);
 				});
@@ -422,6 +422,21 @@ const skippers: Record<string, Skipper> = {
 			(error) => (error instanceof NotGrantedError && !error.unserved ? "busy" : Promise.reject(error)),
 		),
 };
+
+test("a job with a share and without a wait rides out a node that stands still", async () => {
+	const faulty = new Faulty(() => 0);
+	const { world } = faulty;
+	const server = world.server(1);
+	world.run(10);
+	const { read } = server;
+	server.read = () => {};
+	server.dials = "vanished";
+	world.later(() => {
+		server.read = read;
+		server.dials = "accepts";
+	}, 7000);
+	assert.equal(await play(faulty, 15_000, runOnce(faulty.host("a", 0), { waitMs: 0, share: 2 })), "ran");
+});
 
 test("if answers take 300 ms, work is skipped only on a busy key (SPEC.md 13.7)", async () => {
 	const wrong: string[] = [];

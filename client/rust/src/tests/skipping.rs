@@ -197,3 +197,17 @@ async fn other_calls_keep_their_200_ms() {
     let waiting = client.acquire("gate").wait(ms(50));
     assert_eq!(kind(takes(250, waiting).await), ErrorKind::Unanswered);
 }
+
+#[tokio::test(start_paused = true)]
+async fn job_with_a_share_repeats_its_try_until_a_node_is_active() {
+    let (cluster, client, _) = Skipper::Once.start_far().await;
+    cluster.state().latency = ms(1);
+    cluster.state().active = None;
+    assert_eq!(kind(Skipper::Once.call(&client, 0, 2).await), ErrorKind::Unanswered);
+    let failover = async {
+        sleep(ms(7000)).await;
+        cluster.state().active = Some(2);
+    };
+    let (ran, ()) = tokio::join!(Skipper::Once.call(&client, 0, 2), failover);
+    assert!(ran.unwrap());
+}

@@ -112,10 +112,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		return this.waitMs === wire.NO_QUEUE;
 	}
 
-	/** Marks the call as one that skips work if the key is busy (SPEC.md 13.7). */
-	markAsSkipping(): void {
+	/** Marks the call as one that skips work if the key is busy (SPEC.md 13.7). One that is repeated waits for no node. */
+	markAsSkipping(isRepeated = false): void {
 		this.awaitsAnswer = true;
-		this.awaitsNode = this.triesOnce;
+		this.awaitsNode = this.triesOnce && !isRepeated;
 	}
 
 	override start(now: number): void {

@@ -93,7 +93,8 @@ class Acquire(Routed):
     part_of: Call | None = None  # the call of the user, if that takes several acquires
     _first: Conn | None = None
     until_served = False  # its caller skips work if the key is busy, so it waits for its answer (SPEC.md 13.7)
-    _waits_for_node = False  # such a call does that too, if its caller has given no wait
+    may_wait_for_node = True  # False if its caller repeats it while no node serves
+    _waits_for_node = False  # a call that waits for its answer does that too, if its caller has given no wait
     is_internal = False
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the unawaited releases of its key that were under way at its start
@@ -160,7 +161,7 @@ class Acquire(Routed):
         self._place = self._line.join(self.route)
         self._began = now
         if self.until_served:
-            self._waits_for_node = self.tries_once
+            self._waits_for_node = self.tries_once and self.may_wait_for_node
             self._roams = False  # another address would need a barrier, whose answer may take longer than the wait
         if not self._leads:
             self.waits_since = now
@@ -659,9 +660,9 @@ class Acquire(Routed):
         )
         call.max_hold = self.max_hold
         call.until_served = self.until_served
+        call.may_wait_for_node = self._waits_for_node
         self.machine.begin(call, now)
         call._releases = ()  # there is no third try
-        call._waits_for_node = self._waits_for_node
         return call
 
     def _decided(self, grant: Grant | None, error: Exception | None, now: float) -> None:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from datetime import UTC, datetime, tzinfo
 
-from .._errors import LeaseLost, NotGranted, Undelivered, Unsupported
+from .._errors import LeaseLost, NoConnection, NotGranted, Undelivered, Unsupported
 from .._holder import Holder
 from .._once import OnceResult
 from . import wire
@@ -112,10 +112,11 @@ class OnceCall(Script):
         else:  # the record of a machine whose clock is ahead ends early, so the horizon applies again
             self._until = self._end_from(self._wall)
 
-    def _acquire(self, wait: float) -> Steps:
+    def _acquire(self, wait: float, may_wait_for_node: bool = True) -> Steps:
         wait_ms = max(wire.milliseconds(wait), 0) or wire.NO_QUEUE
         call = Acquire(self.machine, self._key, wait_ms, self._lease_ms, True, None, self._on_lost, self._share)
         call.until_served = True  # or the grant of a cancelled request would make the key look busy (SPEC.md 13.7)
+        call.may_wait_for_node = may_wait_for_node
         return self._hold(call.serve(self))
 
     def _by_record(self, wait: float) -> Steps:
@@ -201,13 +202,18 @@ class OnceCall(Script):
 
     def _by_lease(self, wait: float, retry_until: float) -> Steps:
         """The wait is for other machines. It must not cut short the search for a server."""
+        has_stalled = False
         while not self.grants:
             try:
-                yield from self._acquire(wait)
+                yield from self._acquire(wait, may_wait_for_node=False)
             except NotGranted as error:
                 if not error.unserved:
                     return
                 if self._now >= retry_until:
+                    raise
+                has_stalled = True
+            except NoConnection:  # a node that stands still also lets the dials fail
+                if not has_stalled or self._now >= retry_until:
                     raise
 
     def _check_maximum(self) -> Steps:

@@ -63,9 +63,14 @@ public final class Acquire extends Seeker<Grant> {
   private @Nullable NotGrantedException heldBack;
 
   public Acquire(Machine machine, Terms terms) {
+    this(machine, terms, true);
+  }
+
+  /** A caller that repeats the call while no node serves passes false for {@code mayAwaitNode}. */
+  Acquire(Machine machine, Terms terms, boolean mayAwaitNode) {
     super(machine);
     this.terms = terms;
-    this.awaitsNode = terms.skipsWork() && terms.waitMillis() == Wire.NO_QUEUE;
+    this.awaitsNode = mayAwaitNode && terms.skipsWork() && terms.waitMillis() == Wire.NO_QUEUE;
     this.limit = machine.timers.create(this::onLimit);
   }
 

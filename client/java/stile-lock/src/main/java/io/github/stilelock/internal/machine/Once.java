@@ -3,6 +3,7 @@ package io.github.stilelock.internal.machine;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.OnceResult;
 import io.github.stilelock.OnceResult.Skipped;
@@ -180,6 +181,7 @@ public final class Once {
   private @Nullable OnceResult claimByLease(Duration wait) throws InterruptedException {
     Duration half = Duration.between(called, until).dividedBy(2);
     Instant giveUpAt = called.plus(min(machine.settings.retryForOrDefault(), half.minus(wait)));
+    boolean hasStalled = false;
     while (true) {
       try {
         acquire(wait);
@@ -190,6 +192,12 @@ public final class Once {
         } else if (!host.now().isBefore(giveUpAt)) {
           throw e;
         }
+        hasStalled = true;
+      } catch (NoConnectionException e) {
+        // A node that stands still also lets the dials fail.
+        if (!hasStalled || !host.now().isBefore(giveUpAt)) {
+          throw e;
+        }
       }
     }
   }
@@ -197,7 +205,7 @@ public final class Once {
   private void acquire(Duration wait) throws InterruptedException {
     long millis = Wire.ceilMillis(wait.toNanos());
     Terms withWait = terms.withWait(millis > 0 ? millis : Wire.NO_QUEUE);
-    grant = run(new Acquire(machine, withWait.ifFree()));
+    grant = run(new Acquire(machine, withWait.ifFree(), /* mayAwaitNode= */ records));
   }
 
   /** Asks with another key, so that a crash right now does not block the job for a period. */

@@ -185,4 +185,11 @@ class SlowAnswerTest implements Once.Host {
     assertThat(call(form, waitMillis)).isEqualTo(Outcome.ERROR);
     assertThat(world.now - start).isLessThanOrEqualTo(maxMillis * MILLISECOND);
   }
+
+  @Test
+  void jobWithShareAndWithoutWaitRidesOutFrozenNode() throws InterruptedException {
+    world.latencyMillis = 1;
+    server.frozenUntil = world.now + 7 * Timers.SECOND;
+    assertThat(once(terms(0, 100))).isEqualTo(Outcome.RAN);
+  }
 }
