@@ -30,7 +30,7 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // waits without limit.
 //
 // ran tells whether fn was called. Any error of fn is returned, also an [ErrTimeout]
-// for another key. The call waits for its answer however slow that is and, without Wait, for a server as
+// for another key. The call waits for a slow answer and, without Wait, for a server as
 // [Client.Acquire] does, see [RetryFor]. It fails if no server has served it, because that says nothing about who holds the key.
 func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	p := c.paramsOf(opts)

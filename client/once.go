@@ -210,7 +210,7 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 			o.Wait = min(o.Wait, onceWait)
 		}
 		if !o.exact {
-			o.SearchFor = max(o.c.cfg.retryFor, time.Second) // no look has found a server that answers
+			o.SearchFor = time.Second // this loop goes on looking
 		}
 		asked := time.Now()
 		l, err := o.c.acquireTraced(ctx, o.key, o.params)

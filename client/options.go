@@ -315,8 +315,8 @@ func Value(value string) AcquireOption {
 // answer has 200 ms after the limit on waiting, which is too short for a server that is far away or has a
 // slow disk. With it, the call waits for an answer that is on its way, within the time of [RetryFor].
 //
-// A call that does not queue also looks for a server that serves, as an acquire without a limit does. search
-// can end that sooner, with an [ErrTimeout] that does not match [ErrBusy]; 0 sets no such limit.
+// A call that does not queue also looks for a server that serves, also while none can be reached, for the
+// time search. With 0, it looks as long as an acquire without a limit does.
 //
 // [Client.RunIfFree] and [Client.RunOnce] wait for their answers without this option.
 func AwaitAnswer(search time.Duration) AcquireOption {
@@ -346,6 +346,7 @@ func newParams(opts []AcquireOption) (p params) {
 		case optAwaitAnswer:
 			p.AwaitsServer = true
 			p.SearchFor = o.d
+			p.Redials = o.d > 0
 			p.invalid = cmp.Or(p.invalid, checkDuration("AwaitAnswer", o.d))
 		case optRenewed:
 			p.Renews = true

@@ -160,3 +160,42 @@ func TestAnOutageAfterTheLookEndsAJobWithinRetryFor(t *testing.T) {
 		}
 	})
 }
+
+// A second nonce could meet the grant of the first, and take it for another holder.
+func TestAwaitAnswerSearchesWithOneNonceBeyondRetryFor(t *testing.T) {
+	virtual(t, func(w *world) {
+		d := newNode()
+		s := w.nodeServer("n0:1", d)
+		c := w.client("n0:1", RetryFor(time.Second))
+		s.script(func(c *sconn, r request4) {
+			s.stop()
+			d.handle(c, r)
+		})
+		time.AfterFunc(9*time.Second, func() {
+			s.script(d.handle)
+			s.listen()
+		})
+		_, err := c.TryAcquire(bg, "k", AwaitAnswer(20*time.Second))
+		check(t, err)
+	})
+}
+
+func TestSeveralKeysLookForNoServerAfterTheirWait(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:1", func(c *sconn, r request4) {
+			switch {
+			case r.op == opA && r.key == "a":
+				time.AfterFunc(1100*time.Millisecond, func() { obliging(c, r) })
+			case r.op == opA:
+				refusing(c, r)
+			default:
+				obliging(c, r)
+			}
+		})
+		time.AfterFunc(5*time.Second, func() { s.script(obliging) })
+		_, err := w.client("n0:1").AcquireAll(bg, []string{"a", "b"}, Wait(time.Second), AwaitAnswer(time.Minute))
+		if !timedOutUnserved(err) || w.ms() > 2000 {
+			t.Errorf("%v, after %d ms", err, w.ms())
+		}
+	})
+}

@@ -37,8 +37,19 @@ type Options struct {
 	AwaitsServer bool
 	// SearchFor limits how long such a call looks for a server if it does not queue. 0 leaves that to RetryFor.
 	SearchFor time.Duration
+	// Redials says that it uses all of SearchFor, whatever RetryFor is, and also while no server can be reached.
+	Redials bool
 	// EndWork becomes [Grant.EndWork].
 	EndWork func(cause error)
+}
+
+// endWait is for a further acquire of a call whose wait is over. That acquire does not queue. It may await its answer,
+// but the caller's limit leaves no time to look for a server.
+func (o *Options) endWait() {
+	if o.Wait >= 0 {
+		o.SearchFor = answerGrace
+	}
+	o.Wait = protocol.NoQueue
 }
 
 // acquires has the acquires that are under way.

@@ -231,10 +231,11 @@ func (a *acquire) endRound() {
 		pause = maxBackoff // the new connection may be the one that is needed
 	}
 	if s.nextRoundAt > m.now+pause {
+		hasOwnLimit := a.Redials && a.Wait < 0 && m.now < a.began+a.SearchFor
 		// Behind one address, a call that has waited may lose several connections in a row.
-		redials := m.settings.RetriesUnreachable || (s.hasWaited && found.wasReached)
+		redials := m.settings.RetriesUnreachable || hasOwnLimit || (s.hasWaited && found.wasReached)
 		retries := found.isConnected || (redials && !found.isDialling && !m.pool.refusesSecret())
-		hasTime := m.now+pause-s.unservedSince <= m.settings.RetryFor
+		hasTime := hasOwnLimit || m.now+pause-s.unservedSince <= m.settings.RetryFor
 		switch {
 		case retries && hasTime:
 			s.nextRoundAt = m.now + pause

@@ -1,10 +1,6 @@
 package machine
 
-import (
-	"errors"
-
-	"github.com/stile-lock/stile/protocol"
-)
+import "errors"
 
 // No caller waits for the answer to a fast release, or to the release of a claim. The next acquire of the key
 // follows such a release, but its first copy may be lost, redirected or refused. So an acquire that then times
@@ -156,7 +152,7 @@ func (s *secondTry) ask() {
 		m.finish(s.call, second.failure)
 	})
 	options := s.first.Options
-	options.Wait = protocol.NoQueue
+	options.endWait()
 	a := m.newAcquire(second, s.first.key, &options, nil)
 	if a != nil {
 		a.own.count = 0 // there is no third try

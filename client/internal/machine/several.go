@@ -4,8 +4,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/stile-lock/stile/protocol"
 )
 
 // errNotTried ends a try that no server has served. Its key is then acquired in the usual way.
@@ -208,9 +206,9 @@ func (s *several) acquireNext() {
 		return
 	}
 	if s.options.Wait > 0 {
-		s.options.Wait = s.deadline - s.m.now
+		s.options.Wait = max(s.deadline-s.m.now, 0)
 		if s.options.Wait < time.Millisecond {
-			s.options.Wait = protocol.NoQueue
+			s.options.endWait()
 		}
 	}
 	s.m.Acquire(s.newCurrent(), s.keys[len(s.held)], &s.options)
