@@ -21,11 +21,11 @@ import (
 // [gocron.AfterLockError] listener should report all other errors.
 var ErrLocked = errors.New("stilecron: the job is locked")
 
-// retryPause separates the attempts of a Lock while no server decides.
-const retryPause = 50 * time.Millisecond
-
-// leastSearch is how long each attempt looks for a server, so that a redirect from far away can be followed.
+// leastSearch is how long a Lock looks for a server at least, so that a redirect from far away can be followed.
 const leastSearch = time.Second
+
+// neverLate is the time within which a grant counts, however short atLeast is.
+const neverLate = 500 * time.Millisecond
 
 // unlockWait is how long an Unlock waits for a server.
 const unlockWait = 5 * time.Second
@@ -58,29 +58,34 @@ type Locker struct {
 // If a machine crashes during a run, its lock ends with the lease instead, which
 // [client.Lease] among opts sets.
 func NewLocker(locks *client.Client, prefix string, atLeast time.Duration, opts ...client.AcquireOption) *Locker {
-	return &Locker{locks: locks, prefix: strings.Clone(prefix), atLeast: atLeast, opts: slices.Clone(opts)}
+	search := min(max(atLeast/2, leastSearch), time.Minute)
+	opts = slices.Concat(opts, []client.AcquireOption{client.AwaitAnswer(search)})
+	return &Locker{locks: locks, prefix: strings.Clone(prefix), atLeast: atLeast, opts: opts}
 }
 
 // Lock locks a job without queueing. It returns [ErrLocked], or an error of
 // [client.Client.TryAcquire]. It waits for a slow answer, as with [client.AwaitAnswer].
-// While no server decides, it retries for half of atLeast and a minute at most, so
-// that a failover does not make every scheduler skip the run.
+// While no server decides, it retries for half of atLeast, but a second at least and a
+// minute at most, so that a failover does not make every scheduler skip the run.
+//
+// If atLeast is above 0, and the grant takes longer than both atLeast and half a second,
+// another scheduler may have run the job meanwhile. Lock then fails with [client.ErrTimeout].
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	giveUp := time.Now().Add(min(l.atLeast/2, time.Minute))
-	for {
-		patience := client.AwaitAnswer(max(time.Until(giveUp), leastSearch))
-		lock, err := l.locks.TryAcquire(ctx, l.key(job), append(slices.Clip(l.opts), patience)...)
-		switch {
-		case err == nil:
-			return startRun(lock, l.atLeast), nil
-		case unserved(err) && time.Now().Before(giveUp):
-			time.Sleep(retryPause)
-		case errors.Is(err, client.ErrTimeout) && !unserved(err):
-			return nil, ErrLocked
-		default:
-			return nil, err
-		}
+	began := time.Now()
+	lock, err := l.locks.TryAcquire(ctx, l.key(job), l.opts...)
+	if errors.Is(err, client.ErrBusy) {
+		return nil, ErrLocked
 	}
+	if err != nil {
+		return nil, err
+	}
+	took := time.Since(began)
+	if l.atLeast > 0 && took > max(l.atLeast, neverLate) {
+		_ = lock.Release(ctx) // at worst the lease frees the key
+		reason := fmt.Errorf("%w: the grant took %v, so another scheduler may have run the job", client.ErrTimeout, took.Round(time.Millisecond))
+		return nil, &client.Error{Op: "acquire", Key: lock.Key(), Outcome: client.MayHaveHappened, Err: reason, Unserved: true}
+	}
+	return startRun(lock, l.atLeast), nil
 }
 
 // key maps any name to a key: names may have spaces, and be of any length.
@@ -89,11 +94,6 @@ func (l *Locker) key(job string) string {
 		return key
 	}
 	return fmt.Sprintf("%s%x", l.prefix, sha256.Sum256([]byte(job)))
-}
-
-func unserved(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Unserved || errors.Is(err, client.ErrNoConnection) || errors.Is(err, client.ErrNoActive)
 }
 
 // run is the lock of one run of a job.

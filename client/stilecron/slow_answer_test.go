@@ -56,7 +56,7 @@ func TestASlowAnswerSkipsNoJob(t *testing.T) {
 	defer func() { must(t, far.Close()) }()
 	eventually(t, nil, func(context.Context) error { return far.Connected() })
 	var cases sync.WaitGroup
-	for _, atLeast := range []time.Duration{0, 100 * time.Millisecond, time.Hour} {
+	for _, atLeast := range []time.Duration{0, time.Hour} {
 		prefix := atLeast.String() + "/"
 		_, err := near.Acquire(t.Context(), prefix+"busy", client.Lease(time.Hour))
 		must(t, err)
@@ -70,4 +70,30 @@ func TestASlowAnswerSkipsNoJob(t *testing.T) {
 		}
 	}
 	cases.Wait()
+}
+
+// lateConn holds up each acquire of the client.
+type lateConn struct{ net.Conn }
+
+func (c lateConn) Write(b []byte) (int, error) {
+	if b[0] == 'A' {
+		time.Sleep(700 * time.Millisecond)
+	}
+	return c.Conn.Write(b)
+}
+
+// Another scheduler may have run the job, and its lock may have ended, before such a request arrives.
+func TestAGrantAfterAtLeastDoesNotCount(t *testing.T) {
+	node, near := start(t)
+	late, err := client.Dial(t.Context(), node.addr, client.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return lateConn{conn}, err
+	}))
+	must(t, err)
+	defer func() { must(t, late.Close()) }()
+	_, err = stilecron.NewLocker(late, "", 600*time.Millisecond, client.Lease(time.Hour)).Lock(t.Context(), "job")
+	if !errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrBusy) {
+		t.Errorf("got %v, want a timeout", err)
+	}
+	lockJob(t, stilecron.NewLocker(near, "", 0))
 }
