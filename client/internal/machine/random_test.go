@@ -215,6 +215,10 @@ func (p *play) start(c *client, start func(*Call), then func(Result)) {
 func (p *play) options() *Options {
 	waits := []time.Duration{0, -time.Millisecond, p.upTo(4 * time.Second)}
 	options := &Options{Wait: waits[p.roll(3)], Lease: p.lease, Renews: p.roll(2) == 0, AwaitsServer: p.roll(3) == 0}
+	if options.AwaitsServer && p.roll(2) == 0 {
+		options.SearchFor = p.upTo(20 * time.Second)
+		options.Redials = true
+	}
 	if p.roll(8) == 0 {
 		options.MaxHold = p.upTo(2 * time.Second)
 	}
