@@ -202,7 +202,7 @@ func (b block) stopsWhenItsNodeDies(t *testing.T) {
 	p, _ := b.start(t, node.Addr)
 	p.says(t, "working")
 	node.Kill(0)
-	p.failsWith(t, "not confirmed by any server")
+	p.failsWith(t, "lease lost")
 }
 
 func (b block) reportsALossAfterSIGTERM(t *testing.T) {
