@@ -203,6 +203,17 @@ Feature: The six requests
       When Ann releases door
       Then door is free
 
+    @S-4.3-lease-granted @keep @must
+    Scenario: The answer to a keep has the lease that was granted, and not the lease that was asked for
+      The answer to the acquire shows the server's maximum, so this scenario needs no --limits.
+      The keep may get less, because an account may limit how long it holds a lock (SPEC.md 10.5).
+
+      When Ann sends "A very-long/door -1 999999999.999"
+      Then Ann is granted very-long/door
+      When Ann sends "K very-long/door {Ann:very-long/door} 999999999.999"
+      Then Ann has renewed very-long/door with at most the lease that it had before
+      And Ann releases very-long/door
+
     @S-4.3-again @keep @must @timed
     Scenario: A lease can be renewed repeatedly
       Given Ann holds door with a lease of 1 s

@@ -101,15 +101,16 @@ Feature: Several clients share a key
     Scenario Outline: The smallest share counts, whether a holder or a waiter gave it
       Given Ann sends "A crawl 0 5 /<first>"
       And Ann is granted crawl
-      And Bob sends "A crawl 0 5 /3"
+      And Bob sends "A crawl 0 5 /<second>"
       And Bob is granted crawl
       When Cid sends "A crawl -1 5 /<last>"
       Then Cid receives "T crawl"
 
       Examples:
-        | name   | first | last |
-        | holder | 2     | 9    |
-        | client | 9     | 2    |
+        | name         | first | second | last |
+        | holder       | 2     | 3      | 9    |
+        | later-holder | 9     | 2      | 9    |
+        | client       | 9     | 3      | 2    |
 
     @S-6.7-own-grant @share @must
     Scenario: Each holder releases its own grant

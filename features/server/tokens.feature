@@ -35,6 +35,15 @@ Feature: Tokens only rise
       Then the token of Bob for window is greater than that of Ann for door
       And the token of Cid for roof is greater than that of Bob for window
 
+    @S-8.1-drawn-at-the-grant @core @must
+    Scenario: A waiter's token is greater than the tokens that were granted while it waited
+      Given Ann holds door
+      And Bob waits for door
+      And Cid holds window
+      When Ann releases door
+      Then Bob is granted door
+      And the token of Bob for door is greater than that of Cid for window
+
     @S-8.1-many @core @must
     Scenario: Tokens rise over many grants
       Then 300 grants, on 5 connections and 7 keys, have rising tokens

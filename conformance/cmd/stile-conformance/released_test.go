@@ -30,6 +30,7 @@ var digests = map[string]string{
 	"1.11.0": "d13a269d82ca2e814ecdbe94b00e5661a038bca207451798768b6a695727a167",
 	"1.12.0": "c4c6189b9ac768b572437219d037902e9b109f2fa4d2cf511f56829d5c4075e0",
 	"1.13.0": "31ea6f77a29dfac911e096ad7670927e2ce2dc0b53995c459b6b3f59cd4c7f64",
+	"1.14.0": "85480ae549f94c75444d5a8794bcaa0b3c57d2d33844acfb2a85483fd636450e",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

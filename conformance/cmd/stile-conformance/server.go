@@ -18,7 +18,7 @@ import (
 )
 
 type serverCommand struct {
-	Addr   string `xor:"target" required:"" placeholder:"HOST:PORT" help:"The server's address. The server may be in use: the suite acquires only keys below conformance/, and releases them all, also after a failure or Ctrl+C. Up to ten keys get long leases, as long as the server allows. The other leases last at most 5 s."`
+	Addr   string `xor:"target" required:"" placeholder:"HOST:PORT" help:"The server's address. The server may be in use: the suite acquires only keys below conformance/, and releases them all, also after a failure or Ctrl+C. Up to eleven keys get long leases, as long as the server allows. The other leases last at most 5 s."`
 	Launch string `xor:"target" required:"" placeholder:"TEMPLATE" help:"Certify a cluster: the command that starts one node. The suite starts two or three, and stops, pauses, kills and partitions them. Clusters have their own certificate; use --addr to certify the answers of one node."`
 
 	FailoverWithin time.Duration `default:"${failover}" help:"With --launch: how long a failover may take (${default})."`

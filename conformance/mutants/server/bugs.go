@@ -69,6 +69,8 @@ var (
 		Fails: []string{"S-8.1-after-a-lease"}})
 	bugTokenPerKey = add(Mutant{Name: "token-per-key", Clause: "8.1", // each key counts its own tokens
 		Fails: []string{"S-8.1-many"}})
+	bugTokenAtArrival = add(Mutant{Name: "token-at-arrival", Clause: "8.1", // a waiter's token is drawn when its request arrives
+		Fails: []string{"S-8.1-drawn-at-the-grant"}})
 	bugGrantAfterT = add(Mutant{Name: "grant-after-t", Clause: "6.3", // a request that timed out stays queued
 		Fails: []string{"S-6.3-not-after-the-limit"}})
 	bugWaitZero = add(Mutant{Name: "wait-zero", Clause: "4.1", // a wait of 0 does not queue
@@ -241,6 +243,8 @@ var (
 		Fails: []string{"S-4.1-no-nonces"}})
 	bugKeepsForEver = add(Mutant{Name: "keeps-for-ever", Clause: "4.3", On: hasLimits, // the maximum does not hold for a keep
 		Fails: []string{"S-4.3-maximum"}})
+	bugKeepEchoesLease = add(Mutant{Name: "keep-echoes-lease", Clause: "4.3", // a keep that the maximum has cut is answered with the lease asked for
+		Fails: []string{"S-4.3-lease-granted"}})
 	bugCancelMissesDetached = add(Mutant{Name: "cancel-misses-detached", Clause: "4.4", // a detached acquire is not cancelled
 		Fails: []string{"S-4.4-detached"}})
 	bugPingsAnything = add(Mutant{Name: "pings-anything", Clause: "4.5", // the word of a ping may be ?
@@ -395,6 +399,8 @@ var (
 		Fails: []string{"S-6.7-smallest-number/holder"}})
 	bugHoldersNumber = add(Mutant{Name: "holders-number", Clause: "6.7", // only the numbers of the holders count
 		Fails: []string{"S-6.7-smallest-number/client"}})
+	bugOldestHoldersNumber = add(Mutant{Name: "oldest-holders-number", Clause: "6.7", // of the holders' numbers, only that of the oldest counts
+		Fails: []string{"S-6.7-smallest-number/later-holder"}})
 	bugReleaseEndsAll = add(Mutant{Name: "release-ends-all", Clause: "6.7", // a release ends the shares of all holders
 		Fails: []string{"S-6.7-own-grant"}})
 )

@@ -120,7 +120,8 @@ type waiter struct {
 	queued bool        // for a bug: it was not granted at once
 	grace  *time.Timer // of a detached one
 	asked  time.Time
-	old    *conn // for a bug: whose request it was before
+	old    *conn  // for a bug: whose request it was before
+	token  uint64 // for a bug: drawn when it joined the queue
 }
 
 // nonce is the state of a nonce: queued if waiter is set, granted if grant is,

@@ -65,6 +65,9 @@ func (s *Server) acquire(k *key, req *request, wait, lease time.Duration, name s
 		return
 	}
 	w.queued = true
+	if s.bug == bugTokenAtArrival {
+		w.token = s.nextToken(k)
+	}
 	k.line = append(k.line, w)
 	if name != "" {
 		k.nonces[name] = &nonce{waiter: w}
@@ -165,7 +168,12 @@ func (s *Server) fits(k *key, share uint16) bool {
 	if s.bug == bugHoldersNumber && share > 1 {
 		least = protocol.MaxShare
 	}
-	for _, g := range k.holders() {
+	counted := k.holders()
+	if s.bug == bugOldestHoldersNumber {
+		oldest := slices.MinFunc(counted, func(a, b *grant) int { return cmp.Compare(a.token, b.token) })
+		counted = []*grant{oldest}
+	}
+	for _, g := range counted {
 		if s.bug != bugOwnNumber {
 			least = min(least, max(g.share, 1))
 		}
@@ -221,6 +229,9 @@ func (s *Server) grant(k *key, w *waiter) {
 		lease = max(lease, time.Second)
 	}
 	g := &grant{token: s.nextToken(k), nonce: w.nonce, share: w.share, from: w, began: time.Now(), asked: lease}
+	if s.bug == bugTokenAtArrival && w.queued {
+		g.token = w.token
+	}
 	if !w.queued || s.bug != bugWaiterLosesValue {
 		g.value = w.req.value
 	}
@@ -488,6 +499,7 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 	if lease == 0 {
 		lease = s.Default
 	}
+	asked := lease
 	if s.bug != bugKeepsForEver {
 		lease = min(lease, s.Longest)
 	}
@@ -515,6 +527,9 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 	case s.bug == bugKeepsOnce && k.held.keeps > 1, s.bug == bugKeepsFirstGrants && k.held.from != nil && k.held.from.queued:
 	default:
 		s.lease(k, k.held, s.overflowing(bugLongKeepOverflows, from+lease))
+	}
+	if s.bug == bugKeepEchoesLease {
+		lease = asked
 	}
 	line := protocol.AppendKeep(nil, []byte(k.name), k.held.token, lease)
 	if s.bug == bugKeepsAnsweredLate {

@@ -26,9 +26,9 @@ var (
 	noMaximum = Config{Longest: protocol.MaxSeconds}
 
 	bugLongLeaseOverflows = add(Mutant{Name: "long-lease-overflows", Clause: "7.3", On: noMaximum,
-		Fails: []string{"S-7.3-history"}})
+		Fails: []string{"S-7.3-history"}, Sometimes: []string{"S-4.3-lease-granted"}})
 	bugLongKeepOverflows = add(Mutant{Name: "long-keep-overflows", Clause: "7.3", On: noMaximum, // only the timer of a keep
-		Fails: []string{"S-7.3-history"}})
+		Fails: []string{"S-7.3-history"}, Sometimes: []string{"S-4.3-lease-granted"}})
 )
 
 // overflowing returns the time after which a lease ends if the server has this one of these bugs.

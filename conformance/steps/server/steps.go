@@ -76,6 +76,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^WHO is told of the grant of (\S+) to WHO again, with what is left of its lease$`, s.toldAgain)
 	step(`^WHO has renewed (\S+) with a lease of ([\d.]+) s$`, s.kept)
 	step(`^WHO has renewed (\S+) with the lease of WHO for (\S+)$`, s.keptAs)
+	step(`^WHO has renewed (\S+) with at most the lease that it had before$`, s.keptAtMostAsBefore)
 	step(`^WHO asks for (\S+) without a wait for ([\d.]+) s, and is never granted it$`, s.neverGranted)
 	step(`^(\d+) leases of ([\d.]+) s of WHO are over (\d+) ms after their ends$`, s.overAtTheirEnds)
 	step(`^WHO receives nothing for ([\d.]+) s$`, func(c, d string) error { return s.quiet(c, suite.Seconds(d)) })
@@ -470,6 +471,20 @@ func (s *scenario) keptAs(conn, key, other, otherKey string) error {
 		return err
 	}
 	return s.kept(conn, key, strconv.FormatFloat(g.lease.Seconds(), 'f', -1, 64))
+}
+
+// keptAtMostAsBefore compares the lease in the answer to a keep with the lease in the connection's previous answer.
+func (s *scenario) keptAtMostAsBefore(conn, key string) error {
+	before, err := s.grantOf(conn, key)
+	if err != nil {
+		return err
+	}
+	a, err := s.conns[conn].expect("K "+key+" TOKEN LEASE", suite.ServerAnswer)
+	if err != nil {
+		return err
+	}
+	expected := fmt.Sprintf("%s to be kept with a lease of at most %.3f s", key, before.lease.Seconds())
+	return s.w.Expect(a.Lease <= before.lease, expected, a.Text)
 }
 
 // toldHeld asks for a key that is held, without a wait.
