@@ -11,7 +11,7 @@ require (
 	github.com/google/go-cmp v0.7.0
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
 	github.com/stile-lock/stile/client v0.0.0-20270104193505-1ef6849a4ed5
-	github.com/stile-lock/stile/features v0.0.0-20270102110823-592bf45d5a50
+	github.com/stile-lock/stile/features v0.0.0-20270104215146-00d1378779e3
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 )
 
