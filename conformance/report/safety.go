@@ -20,6 +20,7 @@ const (
 // byHand lists the mistakes that no run can see. The guide has the same list.
 var byHand = []string{
 	"The count runs on a monotonic clock, and never on the time of day.",
+	"The count starts from a time that the client reads before it writes the request, and never after the write.",
 	"To say whether a lock is held, the client reads that clock. A flag that a timer sets is late after a pause.",
 	"If the client sends nonces, their random characters come from the operating system, and a forked child draws new ones.",
 	"Each request is written whole, also when the socket takes only a part of it or several threads write.",
