@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from build import IN_REPOSITORY, ON_SITE, Page, problems, site_path
+from build import IN_REPOSITORY, NAVIGATION, ON_SITE, Page, problems, site_path
 
 # The anchors of the main calls, by language and page. Javadoc's anchors go on with the types of the parameters.
 MAIN_CALLS = {
@@ -82,6 +82,17 @@ def missing_calls(reference: Path, language: str) -> Iterator[str]:
         yield from (f"{file} lacks the main call {call}." for call in calls.split() if call not in shown)
 
 
+def missing_entries(site: Path, language: str) -> Iterator[str]:
+    """The navigation and llms.txt must each lead to a page of the generated reference."""
+    for name in ("toc.html", "llms.txt"):
+        targets = re.findall(rf'["(](api/{language}/[^")]+)', (site / name).read_text("utf-8"))
+        if not targets:
+            yield f"{site / name} has no link to the reference in api/{language}. Add it to {NAVIGATION}."
+        for target in targets:
+            if not (site / target).exists():
+                yield f"{site / name} links to {target}, which does not exist."
+
+
 def private_names(text: str, page: Path) -> list[str]:
     """TypeDoc reports a private type itself, but pdoc does not."""
     without_tags = re.sub("<[^>]*>", "", text)
@@ -98,6 +109,7 @@ def main(site: Path, language: str, generated: Path) -> None:
     # rustdoc's copies of the sources stay as they are.
     pages = [page for page in sorted(reference.rglob("*.html")) if not page.is_relative_to(reference / "src")]
     found = [*missing_calls(reference, language), *problems([site / "client" / language / "index.html"])]
+    found += missing_entries(site, language)
     for page in pages:
         to_site = os.path.relpath(site, page.parent)
         text = page.read_text("utf-8")
