@@ -87,8 +87,8 @@ func (l *Lock) Expires() time.Time {
 }
 
 // Context returns a context that ends when the lock is not held any more: at
-// the end of the lease, at once when a server says that it is not held, with
-// Release, and with [Client.Close]. [context.Cause] tells which:
+// the end of the lease, at [MaxHold], at once when a server says that it is not
+// held, with Release or Detach, and with [Client.Close]. [context.Cause] tells which:
 // [ErrLeaseLost], [ErrReleased], [ErrDetached] or [ErrClosed].
 func (l *Lock) Context() context.Context {
 	m := l.c.driver.Lock()

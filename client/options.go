@@ -57,6 +57,9 @@ type Option func(*config)
 // stands for the host of every address that was given to [Dial], never for
 // one that only a redirect named. Its Certificates, or GetClientCertificate
 // for ones that change, are shown to a server that asks for one.
+//
+// A nil cfg means no TLS, unlike in crypto/tls, so the [Secret] is then sent in
+// clear text. For TLS with the system's trusted CAs, pass &tls.Config{}.
 func TLS(cfg *tls.Config) Option {
 	return func(c *config) { c.tls = cfg.Clone() }
 }
