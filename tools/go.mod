@@ -14,7 +14,7 @@ require (
 	github.com/creack/pty v1.1.24
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/stile-lock/stile/client v0.0.0-20270104193505-1ef6849a4ed5
+	github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d
 	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 	github.com/valkey-io/valkey-go v1.0.80

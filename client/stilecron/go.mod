@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	github.com/stile-lock/stile/client v0.0.0-20270104193505-1ef6849a4ed5
+	github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 )
 
