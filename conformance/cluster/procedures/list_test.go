@@ -13,6 +13,7 @@ import (
 
 // A listChange adds, replaces or removes a node.
 type listChange struct {
+	from []int // the machines of the old list; nil: the usual three
 	to   []int // the machines of the new list
 	dead bool  // the removed node has crashed before the procedure
 }
@@ -26,6 +27,9 @@ type changingCluster struct {
 
 func (change listChange) follow(t *testing.T, mode string) *cluster {
 	c := &changingCluster{cluster: newCluster(t, mode, documentedFile(t, "cluster.md", "Set it up"))}
+	if change.from != nil {
+		c.list = c.machines(change.from...)
+	}
 	c.setUp()
 	list := c.machines(change.to...)
 	c.added = without(list, c.list)
@@ -87,10 +91,17 @@ func (c *changingCluster) quorumSteps() []step {
 func (c *changingCluster) asyncSteps() []step {
 	return []step{
 		{"Stop and disable the nodes that you are removing. With the old list, they would rejoin the cluster.", c.stopRemoved},
-		{"Restart the remaining nodes with the new list, one at a time. Wait until each node's `/readyz` returns 200.", func() {
+		{"If only one node is still running, start the new node first, with the new list, and wait until its `/readyz` returns 200. " +
+			"With mTLS, the running node accepts a new address only if it has a `cluster-secret-file`.", func() {
+			if len(c.kept) == 1 {
+				c.start(c.added[0])
+				c.awaitProbe(c.added[0], "/readyz")
+			}
+		}},
+		{"Restart the nodes that you keep with the new list, one at a time. Wait until each node's `/readyz` returns 200.", func() {
 			c.restart(c.kept)
 		}},
-		{"Start the new nodes.", func() {
+		{"Start the new nodes that are not running yet.", func() {
 			c.startAdded()
 			c.awaitFirstActive()
 		}},
@@ -99,7 +110,9 @@ func (c *changingCluster) asyncSteps() []step {
 
 func (c *changingCluster) startAdded() {
 	for _, n := range c.added {
-		c.start(n)
+		if !n.Running() {
+			c.start(n)
+		}
 	}
 }
 
@@ -111,7 +124,7 @@ func (c *changingCluster) stopRemoved() {
 	}
 }
 
-// checkKeptNodes accepts only the problems that name the host of a dead node.
+// checkKeptNodes accepts only the problems that name the host of a dead node, or that say that it was the only peer.
 func (c *changingCluster) checkKeptNodes() error {
 	dead := slices.IndexFunc(c.removed, func(n *rig.Node) bool { return !n.Running() })
 	if dead < 0 {
@@ -123,7 +136,8 @@ func (c *changingCluster) checkKeptNodes() error {
 		return fmt.Errorf("stile status does not name the dead node:\n%s", output)
 	}
 	for line := range strings.Lines(output) {
-		if strings.HasPrefix(line, "! ") && !strings.Contains(line, host) {
+		aboutDead := strings.Contains(line, host) || len(c.kept) == 1 && strings.Contains(line, "reaches no peer")
+		if strings.HasPrefix(line, "! ") && !aboutDead {
 			return fmt.Errorf("stile status has a problem with another node:\n%s", output)
 		}
 	}

@@ -26,22 +26,38 @@ var procedures = []struct {
 	{"replace the CA with mTLS", caChange{mutual: true}.follow},
 }
 
+// These changes keep only one node, which is no majority in quorum mode.
+var changesOfTwoNodes = map[string]listChange{
+	"replace the first of two nodes":      {from: []int{1, 2}, to: []int{4, 2}},
+	"replace the dead first of two nodes": {from: []int{1, 2}, to: []int{4, 2}, dead: true},
+	"replace the dead last of two nodes":  {from: []int{1, 2}, to: []int{1, 4}, dead: true},
+}
+
 func TestProceduresKeepLocks(t *testing.T) {
 	for _, procedure := range procedures {
 		for _, mode := range modes {
 			t.Run(procedure.name+"/"+mode, func(t *testing.T) {
 				t.Parallel()
-				c := procedure.follow(t, mode)
-				until(t, c.checkStatus)
-
-				// Open connections hide a wrong secret or certificate, and a standby hides a wrong address.
-				c.restart(c.list)
-				c.awaitFirstActive()
-				until(t, c.checkStatus)
-				for _, p := range c.pairs {
-					p.finish()
-				}
+				procedure.follow(t, mode).checkOutcome()
 			})
 		}
+	}
+	for name, change := range changesOfTwoNodes {
+		t.Run(name+"/async", func(t *testing.T) {
+			t.Parallel()
+			change.follow(t, "async").checkOutcome()
+		})
+	}
+}
+
+func (c *cluster) checkOutcome() {
+	until(c.t, c.checkStatus)
+
+	// Open connections hide a wrong secret or certificate, and a standby hides a wrong address.
+	c.restart(c.list)
+	c.awaitFirstActive()
+	until(c.t, c.checkStatus)
+	for _, p := range c.pairs {
+		p.finish()
 	}
 }
