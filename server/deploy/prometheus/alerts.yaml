@@ -93,7 +93,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} and node {{ $labels.peer }} have different settings"
-          runbook: "`stile status` shows the difference below its tables: --replication, --failure-timeout, or what clients must present. Make them equal: with different client secrets, a failover locks clients out."
+          runbook: "`stile status` shows the difference below its tables: --replication, --failure-timeout, what clients must present, the cluster secret, or a certificate that the other node refuses. Make them equal, or finish the change of the secret or the CA, before you restart a node. With different client secrets, a failover locks clients out. With another cluster secret or CA, the nodes can't connect again once their link breaks."
       - alert: StileCannotPersist
         expr: stile_cannot_persist == 1
         for: 1m
