@@ -38,6 +38,23 @@ func (m *Member) listConflict(list string) error {
 	return Compatible(m.cfg.Peers, theirs)
 }
 
+// listProblems reports a peer that would keep an election waiting, and that the operator may take for harmless.
+func (p *peer) listProblems() []string {
+	if p.reached != gone || !p.blocksElection() {
+		return nil
+	}
+	const text = "this node can't take over, because node %d had an incompatible list of peers and is silent, so it may be active: " +
+		"start that node with the right list, or restart this node if that one is gone for good"
+	return []string{fmt.Sprintf(text, p.id)}
+}
+
+// hasLeft reports whether the peer is not in this node's list, is gone, and can keep no election waiting.
+// Such a peer has no effect, so the status doesn't show it.
+func (m *Member) hasLeft(p *peer) bool {
+	mayBeActive := m.incompatiblePeer(p) || p.blocksElection() || m.awaitedAtStart(p)
+	return !m.isListed(p) && p.reached == gone && !mayBeActive
+}
+
 func (m *Member) failList(id uint8, list string, err error) {
 	m.do().Fail("the peers list of this node, " + m.list + ", is incompatible with that of the running node " + strconv.Itoa(int(id)) + ", " + list + ": " + err.Error())
 }

@@ -14,6 +14,9 @@ func (m *Member) MayBeSplit() bool {
 		mayBeActive++
 	}
 	for _, p := range m.peers {
+		if m.hasLeft(p) {
+			continue
+		}
 		heard := p.usable() && m.now-p.echo <= recently && m.now-p.backAt > m.cfg.Heartbeat
 		ended := p.reached == gone && p.died() && m.now-p.refusedAt <= recently
 		saysActive := heard && p.state.Role == Active

@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// besideUnlisted returns a cluster of the nodes 0 and 1. Node 2 has the given list, and has just met both nodes.
+func besideUnlisted(t *testing.T, list string) *world {
+	w := newWorld(3, usual(), t.Fatalf)
+	w.cut[[2]int{2, 0}], w.cut[[2]int{2, 1}] = "silent", "silent"
+	for id, peers := range []string{"n0:1,n1:1", "n0:1,n1:1", list} {
+		w.nodes[id].peers = peers
+		w.nodes[id].start(w.cfg.FailureTimeout)
+	}
+	w.tick(3*time.Second, true)
+	clear(w.cut)
+	w.tick(3*time.Second, true)
+	return w
+}
+
+// powerOff ends the process of a node whose machine doesn't even refuse connections.
+func (n *node) powerOff() {
+	for id := range n.w.nodes {
+		n.w.cut[[2]int{n.id, id}] = "silent"
+	}
+	n.crash()
+}
+
+func (n *node) shows(id uint8) bool {
+	return slices.ContainsFunc(n.m.Status().Peers, func(p PeerStatus) bool { return p.ID == id })
+}
+
+// A standby tells beforehand that it would wait for a silent node with an incompatible list. The advice must help.
+func TestSilentNodeWithAWrongListIsAProblem(t *testing.T) {
+	for remedy, apply := range map[string]func(w *world){
+		"start that node with the right list": func(w *world) {
+			clear(w.cut)
+			w.nodes[2].peers = "n0:1,n1:1,n2:1"
+			w.nodes[2].start(w.cfg.FailureTimeout)
+		},
+		"restart this node": func(w *world) {
+			w.nodes[1].crash()
+			w.nodes[1].start(w.cfg.FailureTimeout)
+		},
+	} {
+		w := besideUnlisted(t, "n1:1#1,n0:1#0,n2:1#2")
+		standby := w.nodes[1]
+		w.nodes[2].powerOff()
+		w.tick(5*time.Second, true)
+		problems := strings.Join(standby.m.Status().Problems, "\n")
+		if !standby.shows(2) || !strings.Contains(problems, "node 2 had an incompatible list") || !strings.Contains(problems, remedy) {
+			t.Fatalf("the status is %+v", standby.m.Status())
+		}
+		apply(w)
+		w.tick(5*time.Second, true)
+		if left := standby.m.Status().Problems; len(left) > 0 {
+			t.Errorf("%s: the problems %q are left", remedy, left)
+		}
+		w.nodes[0].crash()
+		w.tick(time.Second, true)
+		if standby.mode != Serve {
+			t.Errorf("%s: the standby has not taken over: %s", remedy, standby.m.Status().Reason)
+		}
+	}
+}
+
+// An unlisted node that is gone either shows in the status, or has no effect on the history and on a failover.
+func TestUnlistedNodeThatIsGone(t *testing.T) {
+	const compatible, incompatible = "n0:1,n1:1,n2:1", "n1:1#1,n0:1#0,n2:1#2"
+	for _, c := range []struct {
+		name, list string
+		end        func(*node)
+		matters    bool
+	}{
+		{"silent", compatible, (*node).powerOff, false},
+		{"ended", compatible, (*node).crash, false},
+		{"silent, with a wrong list", incompatible, (*node).powerOff, true},
+		{"ended, with a wrong list", incompatible, (*node).crash, false},
+	} {
+		w := besideUnlisted(t, c.list)
+		active, standby := w.nodes[0], w.nodes[1]
+		c.end(w.nodes[2])
+		w.tick(5*time.Second, true)
+		if shown, uncertain := active.shows(2), active.m.MayBeSplit(); shown != c.matters || uncertain != c.matters {
+			t.Errorf("%s: the active node shows it: %t, and is uncertain: %t", c.name, shown, uncertain)
+		}
+		shown := standby.shows(2)
+		active.crash()
+		w.tick(5*time.Second, true)
+		if waits := standby.mode != Serve; shown != c.matters || waits != c.matters {
+			t.Errorf("%s: the standby shows it: %t, and waits for it: %t", c.name, shown, waits)
+		}
+	}
+}
