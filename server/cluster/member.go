@@ -95,6 +95,8 @@ type Member struct {
 	follow  *following
 	streams uint64 // how many this node has asked for
 
+	lastOffer uint64 // the greatest id of an offer of this node, as far as this process knows
+
 	inSync    uint16 // the standbys that must have applied a change before it is answered
 	committed uint64 // as last passed to the table
 

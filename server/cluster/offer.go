@@ -25,6 +25,7 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 		return
 	}
 	g.heard, g.via = m.now, via.id
+	m.lastOffer = max(m.lastOffer, f.Offer)
 	switch {
 	case g.offer == 0:
 	case f.Offer == g.offer && (f.Done || !f.Stalled):
@@ -86,8 +87,10 @@ func (m *Member) offerAsStandby() {
 	}
 }
 
+// beginOffer gives the offer a greater id than the one that the receiver has, which ignores any other. That one may be
+// from an earlier process of this node, whose clock was further on.
 func (m *Member) beginOffer(g *merging) {
-	m.beat++ // rises with the clock, so a later offer has a greater id
-	g.offer, g.parts = m.beat, 0
+	m.lastOffer = max(m.lastOffer+1, uint64(m.now))
+	g.offer, g.parts = m.lastOffer, 0
 	m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.epochs.known}, m.needsAllGrants(g.with))
 }

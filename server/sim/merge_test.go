@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // manyKeys are more than fit into the parts that may be on their way.
@@ -270,5 +271,35 @@ func TestOutdatedOfferDoesNotCoverItsTerm(t *testing.T) {
 	w.run(5 * time.Second)
 	if !strings.Contains(first.table(), "late") {
 		t.Errorf("the table lacks the sender's last lock:\n%s", first.table())
+	}
+}
+
+// The sender restarts while the receiver is paused, and becomes active again. Some seeds give the new process a clock that
+// is behind that of the old one.
+func TestSenderRestartsDuringAMerge(t *testing.T) {
+	for _, path := range []string{"direct", "relayed"} {
+		for seed := range uint64(6) {
+			w := startCluster(t, seed, 3)
+			receiver, sender := w.nodes[0], w.nodes[1]
+			w.split(0, 1)
+			w.split(0, 2)
+			w.run(2 * time.Second)
+			sender.hold("theirs")
+			w.heal(0, 2)
+			if path == "direct" {
+				w.heal(0, 1)
+			}
+			w.until("a part has come", func() bool { return w.lastFetch.Parts > 0 })
+			receiver.proc.pause(4 * time.Second)
+			sender.kill()
+			w.nodes[2].kill()
+			sender.start()
+			w.nodes[2].start()
+			w.until("the sender serves again", func() bool { return sender.proc.mode == contract.Serve })
+			sender.hold("later")
+			w.until("the receiver wakes", func() bool { return !receiver.proc.paused })
+			w.run(2*failureTimeout + heartbeat) // without a direct link, it first waits for one
+			w.wantHeld("later", "theirs")
+		}
 	}
 }
