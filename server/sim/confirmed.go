@@ -28,7 +28,7 @@ func (s *Sim) noteConfirmed(p *process, a *answer, members uint) {
 	}
 	f := s.fates.byToken[a.token]
 	released := f.confirmed.released || a.kind == protocol.OpRelease
-	f.confirmed = confirmed{until: min(a.ends, f.promised[p]), released: released}
+	f.confirmed = confirmed{until: min(a.ends, f.promised.end), released: released}
 	for _, n := range s.alive() {
 		if members&(1<<n.id) != 0 && n.proc.position().Term == p.term.epoch {
 			f.confirmed.standbys = append(f.confirmed.standbys, n.proc)

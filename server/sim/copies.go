@@ -25,9 +25,16 @@ type fate struct {
 	crowded  bool // the key was granted in the place of another holder, whose lease had ended only on one side
 	unmerged bool // a standby has lost it to a node that doesn't list that standby
 
-	promised  map[*process]Time // the end of the lease, as each active node has last set it
+	promised  promise
 	lateness  lateness
 	confirmed confirmed
+}
+
+// promise is the latest grant or renewal of a lease. It replaces the earlier ones of all nodes, because a renewal may
+// shorten the lease. A node that has missed it has the longer lease (edge-cases.md, "How late a lease can end").
+type promise struct {
+	by  *process
+	end Time
 }
 
 // requestID is what a lock table keeps of the key and the nonce of an ended request.
@@ -76,9 +83,7 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 	f := s.fates.byToken[c.Token]
 	switch c.Kind {
 	case locktable.GrantMade, locktable.GrantKept:
-		// It replaces what the nodes have promised whose tables this one has taken over.
-		maps.DeleteFunc(f.promised, func(q *process, _ Time) bool { return !q.dead && !q.active() })
-		f.promised[p] = s.now + c.Lease
+		f.promised = promise{p, s.now + c.Lease}
 		f.confirmed.until = min(f.confirmed.until, s.now+c.Lease)
 		f.lateness.promise(s.now+c.Lease, s.allowance)
 	case locktable.GrantUndone:
@@ -103,7 +108,7 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 }
 
 func (s *Sim) beginFate(p *process, c *locktable.Change) {
-	f := &fate{key: string(c.Key), nonce: string(c.Nonce.Bytes()), token: c.Token, request: requestIDOf(c), promised: map[*process]Time{}}
+	f := &fate{key: string(c.Key), nonce: string(c.Nonce.Bytes()), token: c.Token, request: requestIDOf(c)}
 	others := s.fates.byKey[f.key]
 	// A grant that this table lacks may live on elsewhere. If its lease has ended here, the new grant replaces only that one.
 	// Otherwise two nodes have granted the key without knowing of each other, and any holder may lose it.
@@ -210,7 +215,7 @@ func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 	switch {
 	case f.ended || s.fates.ended[f.request]:
 		return "a client ended it"
-	case c.until <= s.now || f.lastPromise() <= s.now || (f.expired && !s.stillPromised(f)):
+	case c.until <= s.now || f.promised.end <= s.now || (f.expired && !s.stillPromised(f)):
 		return "its lease ended"
 	case f.rivalled || (f.crowded && f.expired):
 		return "the other side granted the key"
@@ -220,17 +225,11 @@ func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 	return ""
 }
 
-func (f *fate) lastPromise() Time { return slices.Max(slices.Collect(maps.Values(f.promised))) }
-
 // stillPromised reports whether a living process has granted or renewed the lease beyond now, and lacks the grant.
 // While it has the grant, the lease may end on the other side of a split.
 func (s *Sim) stillPromised(f *fate) bool {
-	for p, end := range f.promised {
-		if !p.dead && end > s.now && !p.has(f) {
-			return true
-		}
-	}
-	return false
+	p := f.promised.by
+	return !p.dead && f.promised.end > s.now && !p.has(f)
 }
 
 // monitorCopies looks at all tables from time to time, also in a test that follows a script.

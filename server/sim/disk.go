@@ -99,10 +99,11 @@ func (d *disk) crash() {
 }
 
 // loseDisk empties it. From here on the clock is all that keeps the node above
-// the epochs that it took, so it must have passed the beginning of the latest.
+// the epochs that it took, so it must have passed the time that the latest one stands for
+// (priority-failover.md 4). That time may have come from the fast clock of a peer.
 func (n *node) loseDisk() {
 	n.disk.epoch, n.disk.saved, n.disk.files = replication.Epoch{}, epochclock.Saved{}, waltest.New()
-	if behind := time.Duration(n.taken)*time.Second + time.Millisecond - n.s.plan.wall - n.s.now - n.clockOffset; behind > 0 {
+	if behind := n.takenAt + time.Millisecond - n.s.plan.wall - n.s.now - n.clockOffset; behind > 0 {
 		n.clockOffset += behind
 	}
 }

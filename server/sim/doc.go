@@ -29,6 +29,7 @@
 //   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks and permits that nobody renews
 //   - confirmed.go: what a new active node must have in sync mode
 //   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
+//   - service.go: how soon a cluster without a fault serves again
 //   - partition.go: what must hold in addition where nothing fails but links
 //   - settle.go: what must hold in the end
 //   - mutant.go: rules broken on purpose, to prove that the checks notice

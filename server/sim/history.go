@@ -116,11 +116,17 @@ func (s *Sim) checkHistories() {
 }
 
 // hidden reports whether p can't know that q is active (edge-cases.md). Nobody can tell a process that has ended from
-// one that has started again behind a firewall. And where packets are lost, q may miss the answers that p has just sent.
-// Nor does p miss a node that is not in its list.
+// one that has started again behind a firewall. Nor does p miss a node that is not in its list.
 func (s *Sim) hidden(q, p *process) bool {
 	lately := s.now - 2*failureTimeout
 	firewall := max(s.refused[s.way(p.n.id, q.n.id)], s.refused[s.way(q.n.id, p.n.id)]) > lately
-	losesPackets := max(p.n.lossUntil, q.n.lossUntil) > s.now && s.now-q.term.began < failureTimeout/2
-	return q != p && (q.begun > lately || firewall || losesPackets || !q.n.isIn(p.peers))
+	return q != p && (q.begun > lately || firewall || s.justBegun(q, p) || !q.n.isIn(p.peers))
+}
+
+// justBegun reports whether q may have taken over while p still heard it, because their link had lost packets. Then p
+// trusts q's last heartbeat for three heartbeats (edge-cases.md, "Entries after a failure"). After a clean cut, p doubts q before the takeover.
+func (s *Sim) justBegun(q, p *process) bool {
+	healed := max(s.healedAt[s.way(p.n.id, q.n.id)], s.healedAt[s.way(q.n.id, p.n.id)])
+	lostPackets := max(p.n.lossUntil, q.n.lossUntil, healed) > q.term.began-failureTimeout
+	return lostPackets && s.now-q.term.began <= 3*heartbeat
 }

@@ -36,7 +36,6 @@ func (p *process) dial(peer int) {
 	if old := p.outs[peer]; old != nil {
 		old.closeA(false, false)
 	}
-	p.dialed |= 1 << peer
 	p.gens++
 	p.dialAs(peer, p.gens, false)
 }
@@ -116,6 +115,7 @@ func (l *link) greet(hello []byte) {
 // upA completes it at the dialer.
 func (l *link) upA(hello []byte) {
 	l.aUp = true
+	l.s.noteLink(l)
 	l.s.logf("n%d: link out to n%d, gen %d", l.a.n.id, l.to.id, l.genA)
 	l.a.member.Introduce(uint8(l.to.id), l.b.speaks)
 	l.a.member.LinkUp(l.a.clock(), uint8(l.to.id), true, l.genA, hello)
@@ -197,6 +197,9 @@ func (l *link) lostB(ended bool) {
 }
 
 func (l *link) endA() {
+	if l.aUp {
+		l.s.noteBrokenLink()
+	}
 	l.aOpen, l.aUp = false, false
 	if l.a.outs[l.to.id] == l {
 		l.a.outs[l.to.id] = nil
@@ -204,6 +207,9 @@ func (l *link) endA() {
 }
 
 func (l *link) endB() {
+	if l.bUp {
+		l.s.noteBrokenLink()
+	}
 	l.bOpen, l.bUp, l.kicked = false, false, false
 	if l.b.ins[l.from.id] == l {
 		l.b.ins[l.from.id] = nil

@@ -59,13 +59,12 @@ func (s *Sim) inService() []*node {
 	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.removed && n.proc == nil })
 }
 
-// expected returns the nodes in service, and the removed nodes that a process still misses.
+// expected returns the nodes in service, and the removed nodes that a process still lists. Any other node that is gone has
+// no effect (priority-failover.md 11).
 func (s *Sim) expected() []*node {
-	var known uint
-	for _, n := range s.alive() {
-		known |= n.proc.dialed
-	}
-	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n.removed && n.proc == nil && known&(1<<n.id) == 0 })
+	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool {
+		return n.removed && n.proc == nil && !slices.ContainsFunc(s.alive(), func(o *node) bool { return n.isIn(o.proc.peers) })
+	})
 }
 
 // faultList adds a node, removes one, or does both. The new list keeps at least two nodes, as the manual demands.

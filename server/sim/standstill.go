@@ -34,6 +34,7 @@ type sickness struct {
 	servedAt  Time
 	outages   int
 	takeovers int // by the sick node
+	merges    int // begun since its last takeover
 }
 
 // checkStandstill is called by the monitor.
@@ -57,6 +58,14 @@ func (s *Sim) mayStandStill() bool {
 	slow := slices.ContainsFunc(s.slow, func(until Time) bool { return until > s.now })
 	lossy := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.lossUntil > s.now && n.proc.active() })
 	return !healthy || awaited || slow || lossy
+}
+
+// noteLink is called with each new connection between nodes. An election waits anew for a node that connects again, which
+// one that loses packets keeps doing (edge-cases.md, "Longer outages").
+func (s *Sim) noteLink(l *link) {
+	if s.active() == nil && max(l.from.lossUntil, l.to.lossUntil) > s.now {
+		s.standstill.servedAt = s.now
+	}
 }
 
 // healthy reports whether the process could serve. One without a table leaves that to a peer that has one.
@@ -83,7 +92,9 @@ func (s *Sim) checkSickness() {
 	if !s.served() {
 		return
 	}
-	if s.now-sick.servedAt > shortestOutage {
+	// Over a link that loses packets, a merge can need any number of attempts (edge-cases.md, "Longer outages").
+	mergesAgain := sick.node.lossUntil > s.now && sick.merges > 1
+	if s.now-sick.servedAt > shortestOutage && !mergesAgain {
 		sick.outages++
 		s.count("outages by a sick node")
 	}
@@ -98,5 +109,13 @@ func (s *Sim) noteTakeover(p *process) {
 	sick := s.standstill.sick
 	if sick != nil && sick.node == p.n {
 		sick.takeovers++
+		sick.merges = 0
+	}
+}
+
+// noteMerge is called when a node begins to fetch a table.
+func (s *Sim) noteMerge() {
+	if sick := s.standstill.sick; sick != nil {
+		sick.merges++
 	}
 }

@@ -50,6 +50,7 @@ type table struct {
 	copies    copies
 	writer    snapshotWriter
 
+	merges       bool // it fetches a table
 	mergeBegan   Time
 	failedMerges int
 }
