@@ -151,7 +151,7 @@ func (m *Member) storeKnown() {
 	case m.epochs.storeDue(m.now):
 		m.epochs.storing = true
 		m.do().StoreEpoch(m.epochs.known)
-	case m.epochs.cannotPersist && m.role != Active:
+	case m.epochs.cannotPersist:
 		m.takeEpoch(toTestDisk)
 	}
 }
