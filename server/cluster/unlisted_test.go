@@ -9,24 +9,11 @@ import (
 
 // besideUnlisted returns a cluster of the nodes 0 and 1. Node 2 has the given list, and has just met both nodes.
 func besideUnlisted(t *testing.T, list string) *world {
-	w := newWorld(3, usual(), t.Fatalf)
-	w.cut[[2]int{2, 0}], w.cut[[2]int{2, 1}] = "silent", "silent"
-	for id, peers := range []string{"n0:1,n1:1", "n0:1,n1:1", list} {
-		w.nodes[id].peers = peers
-		w.nodes[id].start(w.cfg.FailureTimeout)
-	}
-	w.tick(3*time.Second, true)
-	clear(w.cut)
-	w.tick(3*time.Second, true)
+	w := running(t, 3, withLists("n0:1,n1:1", "n0:1,n1:1", list), func(w *world) { w.split(2, 0, 1) })
+	w.pass(time.Second)
+	w.heal(2, 0, 1)
+	w.pass(3 * time.Second)
 	return w
-}
-
-// powerOff ends the process of a node whose machine doesn't even refuse connections.
-func (n *node) powerOff() {
-	for id := range n.w.nodes {
-		n.w.cut[[2]int{n.id, id}] = "silent"
-	}
-	n.crash()
 }
 
 func (n *node) shows(id uint8) bool {
@@ -41,26 +28,23 @@ func TestSilentNodeWithAWrongListIsAProblem(t *testing.T) {
 			w.nodes[2].peers = "n0:1,n1:1,n2:1"
 			w.nodes[2].start(w.cfg.FailureTimeout)
 		},
-		"restart this node": func(w *world) {
-			w.nodes[1].crash()
-			w.nodes[1].start(w.cfg.FailureTimeout)
-		},
+		"restart this node": func(w *world) { w.nodes[1].restart() },
 	} {
 		w := besideUnlisted(t, "n1:1#1,n0:1#0,n2:1#2")
 		standby := w.nodes[1]
 		w.nodes[2].powerOff()
-		w.tick(5*time.Second, true)
-		problems := strings.Join(standby.m.Status().Problems, "\n")
+		w.pass(5 * time.Second)
+		problems := standby.problems()
 		if !standby.shows(2) || !strings.Contains(problems, "node 2 had an incompatible list") || !strings.Contains(problems, remedy) {
 			t.Fatalf("the status is %+v", standby.m.Status())
 		}
 		apply(w)
-		w.tick(5*time.Second, true)
+		w.pass(5 * time.Second)
 		if left := standby.m.Status().Problems; len(left) > 0 {
 			t.Errorf("%s: the problems %q are left", remedy, left)
 		}
 		w.nodes[0].crash()
-		w.tick(time.Second, true)
+		w.pass(time.Second)
 		if standby.mode != Serve {
 			t.Errorf("%s: the standby has not taken over: %s", remedy, standby.m.Status().Reason)
 		}
@@ -83,15 +67,39 @@ func TestUnlistedNodeThatIsGone(t *testing.T) {
 		w := besideUnlisted(t, c.list)
 		active, standby := w.nodes[0], w.nodes[1]
 		c.end(w.nodes[2])
-		w.tick(5*time.Second, true)
+		w.pass(5 * time.Second)
 		if shown, uncertain := active.shows(2), active.m.MayBeSplit(); shown != c.matters || uncertain != c.matters {
 			t.Errorf("%s: the active node shows it: %t, and is uncertain: %t", c.name, shown, uncertain)
 		}
 		shown := standby.shows(2)
 		active.crash()
-		w.tick(5*time.Second, true)
+		w.pass(5 * time.Second)
 		if waits := standby.mode != Serve; shown != c.matters || waits != c.matters {
 			t.Errorf("%s: the standby shows it: %t, and waits for it: %t", c.name, shown, waits)
 		}
 	}
+}
+
+// Node 2 has replaced node 0, which still runs with its old list. Neither lists the other.
+var replaced = withLists("n0:1#0,n1:1#1", "n1:1#1,n2:1#2", "n1:1#1,n2:1#2")
+
+func TestHigherIDIsElectedIfNeitherListsTheOther(t *testing.T) {
+	w := running(t, 3, replaced)
+	w.nodes[1].crash()
+	w.pass(w.cfg.Heartbeat)
+	w.want(1, "2 PROMOTE")
+	w.pass(3 * time.Second)
+	w.want(0, "0 PROMOTE")
+}
+
+func TestHigherIDStaysActiveIfNeitherListsTheOther(t *testing.T) {
+	w := running(t, 3, replaced)
+	w.split(0, 2)
+	w.nodes[1].crash()
+	w.pass(3 * time.Second)
+	w.want(2, "PROMOTE")
+	w.heal(0, 2)
+	w.pass(2 * time.Second)
+	w.want(1, "0 DEMOTE")
+	w.want(0, "2 DEMOTE")
 }

@@ -46,7 +46,8 @@ type node struct {
 	clock  int               // seconds that its clock is ahead
 	peers  string
 
-	settings int // nodes with different ones are incompatible
+	settings  int  // nodes with different ones are incompatible
+	cantOffer bool // it runs 7eae1296, which offers no table as a standby
 
 	speaks, version int // the highest cluster version of its release; the one in its epoch file
 
@@ -341,6 +342,9 @@ func (n *node) Send(peer uint8, payload []byte) {
 	if err != nil {
 		w.fatalf("%x is no message", payload)
 	}
+	if beat, ok := msg.(*Heartbeat); ok && n.cantOffer {
+		beat.Reach &^= bit(uint8(n.id))
+	}
 	n.sent[peer] = msg
 	if kind, text := describe(uint8(n.id), msg); kind != "" {
 		n.show(kind, "> %d %s", to, text)
@@ -515,6 +519,9 @@ func (w *world) arrive(p *packet) {
 		if _, later := p.msg.(*agreed); later && n.speaks < 2 {
 			w.fatalf("node %d gets a message that its release can't read", n.id)
 		}
+		if _, later := p.msg.(*descends); later && n.cantOffer {
+			w.fatalf("node %d is told of the common table, which its release can't read", n.id)
+		}
 		n.m.receive(w.now, uint8(p.from.id), p.msg)
 		n.endIfLeaving()
 	}
@@ -556,7 +563,7 @@ func (w *world) arriveDial(p *packet) {
 	w.gen += 2
 	c := &conn{from: a, to: b, genFrom: w.gen - 1, genTo: w.gen, fromUp: true, toUp: true}
 	w.conns = append(slices.DeleteFunc(w.conns, func(c *conn) bool { return !c.fromUp && !c.toUp }), c)
-	ours, theirs := a.m.Hello(), b.m.Hello()
+	ours, theirs := a.hello(), b.hello()
 	b.m.LinkUp(w.now, uint8(a.id), false, c.genTo, ours)
 	b.endIfLeaving()
 	if a.m != nil && c.fromUp {
@@ -564,6 +571,18 @@ func (w *world) arriveDial(p *packet) {
 		a.m.LinkUp(w.now, uint8(b.id), true, c.genFrom, theirs)
 		a.endIfLeaving()
 	}
+}
+
+// hello is the first payload of a link, as the node's release writes it.
+func (n *node) hello() []byte {
+	msg, err := Decode(n.m.Hello())
+	if err != nil {
+		n.w.fatalf("%v", err)
+	}
+	if n.cantOffer {
+		msg.(*Hello).Reach &^= bit(uint8(n.id))
+	}
+	return Append(nil, msg)
 }
 
 // flow delivers the streams. It reports whether there was anything to deliver.
