@@ -27,6 +27,7 @@
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
 //   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks and permits that nobody renews
+//   - merges.go: what must hold for the offers and the log lines of a merge
 //   - confirmed.go: what a new active node must have in sync mode
 //   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
 //   - service.go: how soon a cluster without a fault serves again

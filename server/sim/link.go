@@ -275,6 +275,7 @@ func (l *link) pump() {
 		return
 	}
 	s.countFrame(frame)
+	s.checkPart(l.b, frame)
 	l.writing = true
 	var write func()
 	write = func() {

@@ -161,18 +161,7 @@ func TestSlowMergeKeepsOrder(t *testing.T) {
 		w.nodes[i%2].acquire("k", fmt.Sprint("w", i))
 		w.run(heartbeat)
 	}
-	b.muteTo(0, true)
-	w.heal(0, 1)
-	w.offered()
-	var parts [][]byte
-	for {
-		part, ok, _ := b.proc.member.Next(0, 64<<10, nil)
-		if !ok {
-			break
-		}
-		parts = append(parts, part)
-	}
-	for _, part := range parts {
+	for _, part := range w.takeOffer() {
 		a.proc.member.Receive(a.proc.clock(), 1, part)
 		w.run(failureTimeout / 2)
 	}

@@ -258,3 +258,37 @@ func TestOfferHasAReleaseFromASnapshot(t *testing.T) {
 	w.run(5 * time.Second)
 	w.wantHeld("held")
 }
+
+// The standby's heartbeats arrive, and show that it lacks a change. So that change is in the offer, however old it is.
+func TestOfferHasWhatAStandbyWithoutDataMissed(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	first, second := w.nodes[0], w.nodes[1]
+	first.kill()
+	w.run(time.Second)
+	first.start()
+	w.run(5 * time.Second)
+	second.muteTo(0, true)
+	second.hold("missed")
+	w.run(5 * time.Second)
+	w.split(0, 1)
+	w.until("the first node is active", first.proc.active)
+	second.muteTo(0, false)
+	w.heal(0, 1)
+	w.run(2 * time.Second)
+	if !strings.Contains(first.table(), "missed") {
+		t.Errorf("the first node has %q", first.table())
+	}
+}
+
+// While all nodes are there, they keep a release only for as long as its client may need it.
+func TestReleasesThatAllNodesHaveAreForgotten(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	w.nodes[0].churn("busy", 50)
+	w.run(2 * rememberFinished)
+	w.nodes[0].churn("busy", 1)
+	for _, n := range w.nodes {
+		if kept := n.proc.finished(); kept > 1 {
+			t.Errorf("n%d keeps %d releases", n.id, kept)
+		}
+	}
+}

@@ -219,6 +219,7 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 			x.queue = nil
 		}
 	}
+	logged := p.logged()
 	for _, sh := range p.shards {
 		sh.admit.SetMode(p.Now(), mode, sh.Settle)
 		sh.Settle()
@@ -226,7 +227,9 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 	}
 	p.checkExits(p.exits...)
 	p.resumeReaders()
-	p.kick()
+	if p.logged() != logged {
+		p.kick() // like a real node, so that it shows if a member forgets to wake the streams
+	}
 	if mode == contract.Freeze && p.reloadsAtFreeze {
 		p.s.after(0, func() { p.deliver(p.reload) })
 	}
@@ -313,6 +316,14 @@ func (p *process) reply(r *request, a answer, sh *shard, place locktable.Place, 
 	}
 	p.s.checkReleased(p, &h)
 	r.session.answer(r, a)
+}
+
+// logged is the position in the log of an active node, 0 at any other node.
+func (p *process) logged() uint64 {
+	if p.log == nil {
+		return 0
+	}
+	return p.log.Pos()
 }
 
 // kick tells the streams that there is more.
