@@ -23,7 +23,7 @@ type fate struct {
 	expired  bool // at some node
 	rivalled bool // a node that did not have it, or did not know of another holder, has granted the key with a greater token
 	crowded  bool // the key was granted in the place of another holder, whose lease had ended only on one side
-	unmerged bool // a standby has lost it to a node that doesn't list that standby
+	unmerged bool // a standby has lost it to a node that doesn't list that standby (priority-failover.md 7)
 
 	promised  promise
 	lateness  lateness

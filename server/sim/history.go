@@ -12,8 +12,14 @@ type historyChecks struct {
 	overdueAt Time // when a packet between nodes was last so late that a peer may seem not to respond
 
 	audited  map[ending]history.Grant // the line of each in the audit logs, in quorum mode
-	standing map[uint64]*process      // by token, without a quorum: who has audited its end, if nobody has renewed it since
+	standing map[uint64]auditedEnd    // by token, without a quorum: who has audited its end, if nobody has renewed it since
 	enders   map[uint64][]*process    // by token: those that have ended the grant in their table
+}
+
+// auditedEnd says who has recorded the end of a grant, and when.
+type auditedEnd struct {
+	by *process
+	at Time
 }
 
 // ending names the end of a grant. A record may have a second one, by an operator.
@@ -47,12 +53,15 @@ func (p *process) audit(key []byte, g history.Grant) {
 // checkMarked fails if a node records an ending as certain while a node of a later term serves, or the expiry of a
 // grant that has ended before.
 func (s *Sim) checkMarked(p *process, g *history.Grant) {
-	// A process that has died may have taken its last changes with it.
-	if first := s.history.standing[g.Token]; first != nil && !first.dead && g.How == locktable.Expired && !g.Uncertain && !s.hidden(first, p) {
-		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.n.id)
+	// A process that has died may have taken its last changes with it. One that has started since knows of no split brain
+	// (edge-cases.md, "Entries after a failure").
+	first := s.history.standing[g.Token]
+	mustKnow := first.by != nil && !first.by.dead && p.begun < first.at && !s.hidden(first.by, p)
+	if mustKnow && g.How == locktable.Expired && !g.Uncertain {
+		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.by.n.id)
 	}
 	if !g.Finished {
-		s.history.standing[g.Token] = p
+		s.history.standing[g.Token] = auditedEnd{p, s.now}
 	}
 	if g.Uncertain {
 		s.count("endings marked as uncertain")

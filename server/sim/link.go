@@ -345,7 +345,10 @@ func (p *process) receive(sender *process, payload []byte) {
 	frame, fork := replication.IsFrame(payload), p.diverged
 	if frame {
 		before = p.position()
-		p.copies.unlisted = p.copies.unlisted || !p.n.isIn(sender.peers)
+		if !p.n.isIn(sender.peers) {
+			s.checkCopies(p) // so that the checks know all grants that the frame may replace
+			p.copies.unlisted = true
+		}
 	}
 	s.payload = append(s.payload[:0], payload...)
 	p.member.Receive(p.clock(), uint8(sender.n.id), s.payload)

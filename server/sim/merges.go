@@ -21,6 +21,13 @@ func (s *Sim) checkPart(p *process, data []byte) {
 	}
 }
 
+// noteMerged is called when an active node has merged the table of a standby.
+func (s *Sim) noteMerged(standby *process) {
+	if r := s.termAt(standby.position()); r != nil && !standby.diverged {
+		r.merged = true
+	}
+}
+
 // checkMergeLevel is called with the line that ends a merge. If a key was held on both sides, an operator must learn of it.
 func (s *Sim) checkMergeLevel(level slog.Level, attrs []slog.Attr) {
 	for _, a := range attrs {

@@ -172,7 +172,7 @@ func (p *process) Abandon() {
 		p.s.count("tables given up")
 		p.diverged, p.apart = true, false // another active node must have all its changes
 		if p.term != nil {
-			p.term.steppedDown = true
+			p.term.merged = true
 		}
 	}
 	held := p.held
