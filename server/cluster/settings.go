@@ -39,19 +39,20 @@ func (m *Member) listConflict(list string) error {
 }
 
 // listProblems reports a peer that would keep an election waiting, and that the operator may take for harmless.
-func (p *peer) listProblems() []string {
+func (m *Member) listProblems(p *peer) []string {
 	if p.reached != gone || !p.blocksElection() {
 		return nil
 	}
-	const text = "this node can't take over, because node %d had an incompatible list of peers and is silent, so it may be active: " +
-		"start that node with the right list, or restart this node if that one is gone for good"
-	return []string{fmt.Sprintf(text, p.id)}
+	const text = "in a failover, this node would wait without end for node %d (%s), which had an incompatible list of peers and is silent: " +
+		"start that node with the right list, or, if it is gone for good, restart this node while another running node has the locks"
+	return []string{fmt.Sprintf(text, p.id, m.Addr(p.id))}
 }
 
-// hasLeft reports whether the peer is not in this node's list, is gone, and can keep no election waiting.
+// hasLeft reports whether the peer is not in this node's list, is gone, and gives no reason to think that it is active.
 // Such a peer has no effect, so the status doesn't show it.
 func (m *Member) hasLeft(p *peer) bool {
-	mayBeActive := m.incompatiblePeer(p) || p.blocksElection() || m.awaitedAtStart(p)
+	vanishedActive := p.state.Role == Active && !p.ended && !p.refused
+	mayBeActive := vanishedActive || m.incompatiblePeer(p) || p.blocksElection() || m.awaitedAtStart(p)
 	return !m.isListed(p) && p.reached == gone && !mayBeActive
 }
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 // besideUnlisted returns a cluster of the nodes 0 and 1. Node 2 has the given list, and has just met both nodes.
@@ -35,7 +37,7 @@ func TestSilentNodeWithAWrongListIsAProblem(t *testing.T) {
 		w.nodes[2].powerOff()
 		w.pass(5 * time.Second)
 		problems := standby.problems()
-		if !standby.shows(2) || !strings.Contains(problems, "node 2 had an incompatible list") || !strings.Contains(problems, remedy) {
+		if !standby.shows(2) || !strings.Contains(problems, "node 2 (n2:1), which had an incompatible list") || !strings.Contains(problems, remedy) {
 			t.Fatalf("the status is %+v", standby.m.Status())
 		}
 		apply(w)
@@ -76,6 +78,25 @@ func TestUnlistedNodeThatIsGone(t *testing.T) {
 		w.pass(5 * time.Second)
 		if waits := standby.mode != Serve; shown != c.matters || waits != c.matters {
 			t.Errorf("%s: the standby shows it: %t, and waits for it: %t", c.name, shown, waits)
+		}
+	}
+}
+
+// An unlisted node that goes silent while it is active may still grant locks.
+func TestUnlistedNodeThatWasActive(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     func(*node)
+		matters bool
+	}{"silent": {(*node).powerOff, true}, "ended": {(*node).crash, false}} {
+		w := running(t, 2, withLists("n0:1,n1:1", "n1:1#1"), func(w *world) { w.speak(versions.Newest) })
+		w.nodes[1].handOff(w.nodes[0])
+		w.until("0 PROMOTE")
+		c.end(w.nodes[0])
+		w.until("1 PROMOTE")
+		w.pass(time.Second)
+		active := w.nodes[1]
+		if shown, uncertain := active.shows(0), active.m.MayBeSplit(); shown != c.matters || uncertain != c.matters {
+			t.Errorf("%s: the active node shows it: %t, and is uncertain: %t", name, shown, uncertain)
 		}
 	}
 }
