@@ -3,6 +3,7 @@ package procedures
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,7 +63,7 @@ func (c *changingCluster) firstSteps() []step {
 			c.restartClients(rereadsFiles)
 			c.restartClients(readsFilesOnce)
 		}},
-		{"Check that `stile status` reports no problems, except about a node that you are removing.", func() {
+		{"Check that `stile status` reports no problems, except those caused by a node that you are removing.", func() {
 			until(c.t, c.checkKeptNodes)
 		}},
 	}
@@ -91,11 +92,11 @@ func (c *changingCluster) quorumSteps() []step {
 func (c *changingCluster) asyncSteps() []step {
 	return []step{
 		{"Stop and disable the nodes that you are removing. With the old list, they would rejoin the cluster.", c.stopRemoved},
-		{"If only one node is still running, start the new node first, with the new list, and wait until its `/readyz` returns 200. " +
-			"With mTLS, the running node accepts a new address only if it has a `cluster-secret-file`.", func() {
+		{"If only one node is still running, start the new node first, with the new list. " +
+			"Wait until `stile status` shows it as a standby that is ready.", func() {
 			if len(c.kept) == 1 {
 				c.start(c.added[0])
-				c.awaitProbe(c.added[0], "/readyz")
+				until(c.t, c.checkReadyStandby)
 			}
 		}},
 		{"Restart the nodes that you keep with the new list, one at a time. Wait until each node's `/readyz` returns 200.", func() {
@@ -140,6 +141,16 @@ func (c *changingCluster) checkKeptNodes() error {
 		if strings.HasPrefix(line, "! ") && !aboutDead {
 			return fmt.Errorf("stile status has a problem with another node:\n%s", output)
 		}
+	}
+	return nil
+}
+
+// checkReadyStandby reads the new node's row of the status. The status fails anyway, because the kept node lists the old one.
+func (c *changingCluster) checkReadyStandby() error {
+	output, _ := c.command(c.list, "status")
+	row := regexp.MustCompile(regexp.QuoteMeta(c.added[0].Advertise) + ` +standby +redirected +yes `)
+	if !row.MatchString(output) {
+		return fmt.Errorf("the new node is no standby that is ready:\n%s", output)
 	}
 	return nil
 }
