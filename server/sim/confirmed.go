@@ -82,10 +82,11 @@ func (s *Sim) followsAnother(q, p *process) bool {
 	})
 }
 
-// noteEndOfSplit is called when a process ends. If it was one of two active nodes, its standbys may still name it.
+// noteEndOfSplit is called when an active process ends, or hands off its role. If it was one of two active nodes, its standbys
+// may still name it, and its changes are those of a split brain (guarantees.md).
 func (s *Sim) noteEndOfSplit(p *process) {
 	isRival := func(n *node) bool { return n.proc != p && n.proc.active() }
-	if !p.active() || !slices.ContainsFunc(s.alive(), isRival) {
+	if !slices.ContainsFunc(s.alive(), isRival) {
 		return
 	}
 	for _, n := range s.alive() {

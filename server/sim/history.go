@@ -18,8 +18,9 @@ type historyChecks struct {
 
 // auditedEnd says who has recorded the end of a grant, and when.
 type auditedEnd struct {
-	by *process
-	at Time
+	by        *process
+	at        Time
+	uncertain bool
 }
 
 // ending names the end of a grant. A record may have a second one, by an operator.
@@ -56,12 +57,13 @@ func (s *Sim) checkMarked(p *process, g *history.Grant) {
 	// A process that has died may have taken its last changes with it. One that has started since knows of no split brain
 	// (edge-cases.md, "Entries after a failure").
 	first := s.history.standing[g.Token]
-	mustKnow := first.by != nil && !first.by.dead && p.begun < first.at && !s.hidden(first.by, p)
+	missedSplit := first.uncertain && p.begun > first.at
+	mustKnow := first.by != nil && !first.by.dead && !missedSplit && !s.hidden(first.by, p)
 	if mustKnow && g.How == locktable.Expired && !g.Uncertain {
 		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.by.n.id)
 	}
 	if !g.Finished {
-		s.history.standing[g.Token] = auditedEnd{p, s.now}
+		s.history.standing[g.Token] = auditedEnd{p, s.now, g.Uncertain}
 	}
 	if g.Uncertain {
 		s.count("endings marked as uncertain")
@@ -135,7 +137,7 @@ func (s *Sim) hidden(q, p *process) bool {
 // justBegun reports whether q may have taken over while p still heard it, because their link had lost packets. Then p
 // trusts q's last heartbeat for three heartbeats (edge-cases.md, "Entries after a failure"). After a clean cut, p doubts q before the takeover.
 func (s *Sim) justBegun(q, p *process) bool {
-	healed := max(s.healedAt[s.way(p.n.id, q.n.id)], s.healedAt[s.way(q.n.id, p.n.id)])
+	healed := max(q.term.healedAt[s.way(p.n.id, q.n.id)], q.term.healedAt[s.way(q.n.id, p.n.id)])
 	lostPackets := max(p.n.lossUntil, q.n.lossUntil, healed) > q.term.began-failureTimeout
 	return lostPackets && s.now-q.term.began <= 3*heartbeat
 }

@@ -348,6 +348,7 @@ func (p *process) receive(sender *process, payload []byte) {
 		if !p.n.isIn(sender.peers) {
 			s.checkCopies(p) // so that the checks know all grants that the frame may replace
 			p.copies.unlisted = true
+			clear(p.copies.freed) // its releases are lost too (priority-failover.md 7)
 		}
 	}
 	s.payload = append(s.payload[:0], payload...)

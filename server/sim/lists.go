@@ -171,3 +171,21 @@ func (s *Sim) bringBack(n *node) {
 func (s *Sim) listsDiffer() bool {
 	return slices.ContainsFunc(s.inService(), func(n *node) bool { return !slices.Equal(n.peers, s.lists.latest) })
 }
+
+// cannotMeet reports whether two processes don't list each other, and have no link, not even through a third one. They
+// may not know of each other then (priority-failover.md 11).
+func (s *Sim) cannotMeet(p, q *process) bool {
+	if p.n.isIn(q.peers) || q.n.isIn(p.peers) || s.linked(p, q) {
+		return false
+	}
+	return !slices.ContainsFunc(s.alive(), func(n *node) bool { return s.linked(p, n.proc) && s.linked(q, n.proc) })
+}
+
+// needsAllNodes reports whether two nodes in service don't list each other. They can meet only through the other nodes
+// (priority-failover.md 11).
+func (s *Sim) needsAllNodes() bool {
+	nodes := s.inService()
+	return s.lists.latest != nil && slices.ContainsFunc(nodes, func(n *node) bool {
+		return slices.ContainsFunc(nodes, func(o *node) bool { return !n.isIn(o.peers) && !o.isIn(n.peers) })
+	})
+}

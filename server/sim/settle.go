@@ -50,7 +50,7 @@ func (s *Sim) settle() {
 		}
 	}
 	for _, n := range s.inService() {
-		if n.proc == nil && alive > 0 && s.chance(s.plan.stayDown) {
+		if n.proc == nil && alive > 0 && s.chance(s.plan.stayDown) && !s.needsAllNodes() {
 			n.wantUp, n.restarting = false, false
 			s.logf("n%d stays down", n.id)
 		} else if n.proc == nil {
