@@ -67,7 +67,7 @@ func (s *Sim) expected() []*node {
 	})
 }
 
-// faultList adds a node, removes one, or does both. The new list keeps at least two nodes, as the manual demands.
+// faultList adds a node, removes one, or does both. The new list keeps at least two of the old nodes.
 func (s *Sim) faultList() {
 	if s.lists.changing {
 		return
