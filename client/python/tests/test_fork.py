@@ -27,6 +27,8 @@ from stile_lock._driver.settings import Settings
 from stile_lock.testing import Server
 
 GEVENT = "from gevent import monkey; monkey.patch_all()"
+# gevent starts to listen for SIGCHLD only after the first fork, so its waitpid hangs if that child ends at once.
+FORKING_GEVENT = GEVENT + "; import gevent; gevent.get_hub().loop.install_sigchld()"
 EVENTLET = "import eventlet; eventlet.monkey_patch()"
 
 APPLICATION = """
@@ -204,7 +206,9 @@ on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells 
 
 @on_linux
 @pytest.mark.parametrize(
-    ("patch", "end"), [("", DIAL_ENDS), ("", CLIENT_ENDS), (GEVENT, CLIENT_ENDS)], ids=["dial", "close", "gevent"]
+    ("patch", "end"),
+    [("", DIAL_ENDS), ("", CLIENT_ENDS), (FORKING_GEVENT, CLIENT_ENDS)],
+    ids=["dial", "close", "gevent"],
 )
 def test_a_fork_waits_for_a_thread_that_ends(stile_node: str, patch: str, end: str) -> None:
     run(patch + ENDING_THREADS + end + "await_mutex(); fork()", stile_node)
@@ -223,7 +227,7 @@ await_mutex()
 
 
 @on_linux
-@pytest.mark.parametrize("patch", [GEVENT, EVENTLET])
+@pytest.mark.parametrize("patch", [FORKING_GEVENT, EVENTLET])
 def test_a_fork_does_not_wait_for_the_thread_of_an_ended_greenlet(stile_node: str, patch: str) -> None:
     program = """
 locks = stile_lock.Client(sys.argv[1], retry_for=60)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 import pytest
-from test_fork import GEVENT
+from test_fork import FORKING_GEVENT
 from test_hosts import run
 
 from stile_lock.testing import Server
@@ -32,7 +32,7 @@ def in_log_thread(function):
 
 
 def run_with_gevent(address: str, main: str, before: str = "") -> None:
-    run(PROGRAM.format(patch=GEVENT, before=before, main=main), address)
+    run(PROGRAM.format(patch=FORKING_GEVENT, before=before, main=main), address)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
