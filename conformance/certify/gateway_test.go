@@ -29,14 +29,14 @@ var notForHTTP = map[string]string{
 		13.13-duplicate* 13.17-*`,
 	"the active node is a stiled, which has these profiles or refuses the request itself": `
 		10.2-core-only 10.2-no-* 13.3-unknown-op-is-a-pong 13.6-late-grant* 13.11-slow-grant 13.11-wait-without-pings 13.11-asks-again
-		13.11-nothing-left 13.11-other-connections 13.14-lost 13.20-unsupported 13.20-hello-again`,
+		13.11-nothing-left 13.11-other-connections 13.14-lost 13.20-unsupported`,
 	"the caller has the clock for its limit, and asks another node after 2 s or a refusal": `
 		13.6-own-clock* 13.7-goes-on 13.7-gives-up 13.7-all-refuse 13.7-never-beyond-the-limit 13.7-wait-over 13.7-retry-* 13.7-held-is-not-queued
-		13.8-wait-over 13.12-still-owed 13.13-misfit/limit 13.20-node-lags`,
+		13.8-wait-over 13.12-still-owed 13.13-misfit/limit`,
 	"the first copies come sooner than 200 ms, as a standby learns of a failover at once": `13.6-cancel-pace 13.12-pace`,
 	"it settles the nonce by a request without a wait, which needs no cancel":             `13.6-cancel-after-timeout 13.6-lost-request`,
 	"the node remembers no renewal, so the caller always renews with the same lease":      `13.11-shorter-keep 13.11-unanswered-* 13.11-capped 13.11-two-keeps 13.11-history`,
-	"it is left to the caller": `13.11-keep-too-late 13.11-release* 13.15-secret 13.18-* 13.20-watch* 13.20-not-yet 13.21-* 13.22-* 13.23-* 13.31-*`,
+	"it is left to the caller": `13.11-keep-too-late 13.11-release* 13.15-secret 13.18-* 13.20-watch* 13.21-* 13.22-* 13.23-* 13.31-*`,
 }
 
 // scenariosForHTTP returns the ids of the scenarios that apply.

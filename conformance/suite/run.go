@@ -24,7 +24,7 @@ import (
 const Version = "1.6.0"
 
 // CurrentVersion returns the version of the suite. Every change of a feature file needs a new one.
-func CurrentVersion() string { return "1.14.0" }
+func CurrentVersion() string { return "1.15.0" }
 
 // Config says what to run and how.
 type Config struct {

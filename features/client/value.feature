@@ -48,33 +48,6 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
       And Bob's question ends with unsupported
       And no server has received a line besides H and P
 
-    @C-13.20-hello-again @value @must
-    Scenario: The client finds out that its servers have begun to list the profile
-      Given each server lists the profiles "keep,ping,hello,resume,share"
-      And the client is connected to servers 1 and 2
-      When 3.5 s pass
-      And each server lists the profiles "keep,ping,hello,resume,share,value"
-      And Ann acquires door with the value "here"
-      Then Ann has the lock
-
-    @C-13.20-not-yet @value @must
-    Scenario: A watch waits for a cluster that does not list the profile yet
-      Given each server lists the profiles "cluster,keep,ping,hello,resume,share"
-      And the client is connected to servers 1 and 2
-      When Ann watches door for 1 holders
-      And 1 s passes
-      And each server lists the profiles "cluster,keep,ping,hello,resume,share,value"
-      And 3 s pass
-      Then Ann is told of nobody
-
-    @C-13.20-node-lags @value @must
-    Scenario: A call moves on from a node of a cluster that lists the profile and then lacks it
-      Given each server lists the profiles "cluster,keep,ping,hello,resume,share,value"
-      And the first server to receive a W answers "E W KEY unknown-op"
-      And the client is connected to servers 1 and 2
-      When Ann asks who holds door
-      Then Ann is told of nobody
-
     @C-13.20-holder @value @must
     Scenario Outline: The caller is told the holder with its value
       Given each server answers each W with "<answer>"

@@ -31,6 +31,7 @@ var digests = map[string]string{
 	"1.12.0": "c4c6189b9ac768b572437219d037902e9b109f2fa4d2cf511f56829d5c4075e0",
 	"1.13.0": "31ea6f77a29dfac911e096ad7670927e2ce2dc0b53995c459b6b3f59cd4c7f64",
 	"1.14.0": "85480ae549f94c75444d5a8794bcaa0b3c57d2d33844acfb2a85483fd636450e",
+	"1.15.0": "a006e3adc1d18fdeedcafbec84e14b153570820a06c4eac806dd523783ed4b07",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

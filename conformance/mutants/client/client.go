@@ -82,9 +82,6 @@ type conn struct {
 	everRead     bool
 	keep, resume bool
 	share, value bool
-	hello        string
-	welcomed     time.Time
-	cluster      bool
 	pend         map[string][]*request // by op and key
 	order        []*request
 	answeredSent time.Time
@@ -281,7 +278,6 @@ func (s *slot) try(limit time.Duration) *conn {
 	if c.secret != "" && (s.listed || c.f.SecretToAnybody) {
 		hello += " " + c.secret
 	}
-	n.hello = hello
 	if c.f.NoHello {
 		n.live = true
 		s.serves()
@@ -335,7 +331,7 @@ func (n *conn) welcome(a answer) {
 		}
 		n.keep, n.resume, n.share = has("keep"), has("resume"), has("share")
 		n.s.c.exitListed = has("exit")
-		n.value, n.cluster, n.welcomed = has("value"), has("cluster"), a.at
+		n.value = has("value")
 	case a.field(0) != "E" || a.field(3) != "unknown-op":
 		n.fail(errors.New("hello refused"))
 		return

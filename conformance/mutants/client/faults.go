@@ -194,12 +194,9 @@ type Faults struct {
 	ValueOnce           bool // only the first request of a call has it
 	ValueUnchecked      bool
 	ValueAlways         bool // whatever the hello lists
-	HelloOnce           bool
 	QuestionNotMoved    bool
 	WatchRepeats        bool // tells of a holder again
 	WatchEnds           bool // when no server can be reached
-	WatchNeedsValue     bool // it ends when a cluster does not list the profile
-	FirstNodeDecides    bool // whether the cluster has the profile
 	KeepsLaterKeys      bool // while it waits for an earlier one
 	KeysAsUTF16         bool
 	WaitForEach         bool

@@ -17,28 +17,12 @@ import (
 
 var errUnsupported = fail("unsupported", "no", "no server lists value")
 
-// hasValue reports whether a server lists the profile, if need be after another hello.
+// hasValue reports whether a server lists the profile, or may do so because none is connected.
 func (c *Client) hasValue() bool {
-	has := func() bool { return c.next(new(int), func(n *conn) bool { return n.value }) != nil }
-	c.mu.Lock()
-	until, live := time.Now(), false
-	for _, s := range c.slots {
-		n := s.conn
-		live = live || n != nil
-		if n != nil && !has() && time.Since(n.welcomed) > 3*time.Second && !c.f.HelloOnce {
-			n.send("H", "1", n.hello, nil).late = n.welcome
-			until = time.Now().Add(time.Second)
-		}
-	}
-	c.mu.Unlock()
-	return !live || c.f.ValueAlways || c.wait(until, nil, has)
-}
-
-// inCluster reports whether a server lists the profile cluster.
-func (c *Client) inCluster() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.next(new(int), func(n *conn) bool { return n.cluster }) != nil
+	live := slices.ContainsFunc(c.slots, func(s *slot) bool { return s.conn != nil })
+	return !live || c.f.ValueAlways || c.next(new(int), func(n *conn) bool { return n.value }) != nil
 }
 
 // ask sends a W or an F until a server has served it.
@@ -72,8 +56,6 @@ func (c *Client) ask(ctx context.Context, line string) (answer, *failure) {
 			case x.field(0) == fields[0] || x.field(3) == "not-held":
 				return x, nil
 			case fields[0] == "F" && x.field(3) == "no-active" && !c.f.RecordOnce: // for as long as the scenario lasts
-			case x.field(3) == "unknown-op" && c.inCluster() && !c.f.FirstNodeDecides:
-				failed++
 			case x.field(0) != "" || fields[0] == "F" && c.f.RecordOnce:
 				return x, &failure{"refused", x.field(3), "maybe", ""}
 			}
@@ -105,10 +87,6 @@ func (c *Client) watch(ctx context.Context, key string, count int) (testee.Reply
 	all, more := testee.Reply{OK: true, Seen: new([]testee.Reply)}, ""
 	for len(*all.Seen) < count {
 		r, f := c.holder(ctx, key, more)
-		if f == errUnsupported && ctx.Err() == nil && c.inCluster() && !c.f.WatchNeedsValue {
-			time.Sleep(250 * time.Millisecond)
-			continue
-		}
 		if f != nil && (f.kind != "no_connection" || ctx.Err() != nil || c.f.WatchEnds) {
 			return all, f
 		}
