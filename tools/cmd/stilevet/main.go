@@ -27,7 +27,6 @@ func main() {
 		}
 	}
 	vet.Flags(flag.CommandLine)
-	oldFlags(os.Args[1:])
 	// It serves go vet, too, if it is called with the file of a package.
 	multichecker.Main(vet.Analyzers...)
 }
