@@ -421,7 +421,7 @@ func TestSilentNodes(t *testing.T) {
 	run(t, env, "break", "k", "--token", "7", "--yes").want(t, 122, c.nodes[0].admin+": no answer within 9s", "may still break the lock", "no active node answered in 1")
 }
 
-// withoutForwarding returns an address at which a node answers all admin requests itself, as the releases do.
+// withoutForwarding returns an address at which a node answers all admin requests itself.
 func withoutForwarding(t *testing.T, admin string) string {
 	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host = "http", admin

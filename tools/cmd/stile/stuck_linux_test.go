@@ -2,13 +2,10 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 func TestHolderIsNamed(t *testing.T) {
@@ -59,15 +56,6 @@ func TestSoftBreak(t *testing.T) {
 		within(t, 30*time.Second, "stile tells of the grace", func() bool { return strings.Contains(p.stderr(), "SIGKILL in 300ms") })
 		run(t, env, soft...).want(t, 123, "another token")
 	}
-}
-
-func TestSoftBreakAtAnOlderNode(t *testing.T) {
-	secret := secretFile(t, "sesame")
-	old := rig.Serve(t, rig.Command(filepath.Join(programsOf(t, "27520dbd"), "stiled"), t.TempDir(), "--secret-file", secret))
-	env := []string{"STILE_ADDRS=" + old.Addr, "STILE_ADMIN_ADDRS=" + old.Admin, "STILE_SECRET_FILE=" + secret}
-	token := strings.TrimSpace(run(t, env, "acquire", "k", "--lease", "1h").stdout)
-	run(t, env, "break", "k", "--soft", "--yes", "--token", token).want(t, 125, "nothing was broken", "older release")
-	run(t, env, "keep", "k", "--token", token).want(t, 0)
 }
 
 // The limit is shorter than the default grace.

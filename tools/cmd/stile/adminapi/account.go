@@ -3,7 +3,6 @@ package adminapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -114,17 +113,7 @@ func (c *Client) aboutAccount(ctx context.Context, method, addr, path, account s
 	if account != "" {
 		path += "?account=" + url.QueryEscape(account)
 	}
-	err := c.do(ctx, method, addr, path, nil, to)
-	e, answered := errors.AsType[*Error](err)
-	if !answered || e.Status != http.StatusNotFound || e.Code != "" {
-		return err
-	}
-	// Only a node has a status: any other server gets the error about a wrong port.
-	_, noStatus := c.Status(ctx, addr)
-	if noStatus == nil {
-		e.Code, e.Message = "too-old", "the release of this node does not have this request: upgrade it"
-	}
-	return err
+	return c.do(ctx, method, addr, path, nil, to)
 }
 
 // Unasked returns the client addresses of the peers that the nodes name, and that gave no status.

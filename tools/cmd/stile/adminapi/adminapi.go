@@ -111,13 +111,12 @@ type Status struct {
 	Problems    []string  `json:"problems"` // of the node itself
 	Cluster     Cluster   `json:"cluster"`
 
-	// The version at which the cluster works, and the highest one that the node allows; 0 if its
-	// release has none.
-	ClusterVersion    int `json:"cluster_version,omitempty"`
-	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
+	// The version at which the cluster works, and the highest one that the node allows.
+	ClusterVersion    int `json:"cluster_version"`
+	MaxClusterVersion int `json:"max_cluster_version"`
 
-	// Replication is async, sync or quorum; empty if the node's release does not report it.
-	Replication string `json:"replication,omitempty"`
+	// Replication is async, sync or quorum.
+	Replication string `json:"replication"`
 
 	// Account is set for the secret of one: the numbers are its own, without Counts and Problems.
 	Account string `json:"account,omitempty"`
@@ -129,7 +128,6 @@ type Counts struct {
 	GrantsEnded map[string]uint64 `json:"grants_ended"`
 	Timeouts    map[string]uint64 `json:"timeouts"`
 	Renewals    uint64            `json:"renewals"`
-	oldCounts
 }
 
 // Cluster is a node's view of its cluster.
@@ -146,7 +144,6 @@ type Cluster struct {
 	InSync   []int  `json:"in_sync,omitempty"`
 	Handoff  string `json:"handoff,omitempty"`
 	Peers    []Peer `json:"peers"`
-	oldCluster
 }
 
 // Peer is another node as seen by the one that reports it.
@@ -164,7 +161,6 @@ type Peer struct {
 	// As of the last connection to the peer; empty if they are unknown.
 	Release           string `json:"release,omitempty"`
 	MaxClusterVersion int    `json:"max_cluster_version,omitempty"`
-	oldPeer
 }
 
 // Serves reports whether the node serves clients itself.
@@ -305,8 +301,7 @@ func (h *Holding) UnmarshalJSON(b []byte) error {
 
 func (h *Holding) set(j *holdingJSON) error {
 	k, err := j.key()
-	// Releases without shares don't report the holders.
-	*h = Holding{k, j.Grant, max(j.Holders, 1), j.Others, j.Waiting, j.Waiters}
+	*h = Holding{k, j.Grant, j.Holders, j.Others, j.Waiting, j.Waiters}
 	return err
 }
 
@@ -515,8 +510,7 @@ func (c *Client) Break(ctx context.Context, addr string, key Key, token uint64) 
 	return c.breakAt(ctx, addr, "/break", key, token)
 }
 
-// SoftBreak has one server refuse the renewals of a lock (SPEC.md 7.6). A node of an older
-// release does not know the request, and changes nothing.
+// SoftBreak has one server refuse the renewals of a lock (SPEC.md 7.6).
 func (c *Client) SoftBreak(ctx context.Context, addr string, key Key, token uint64) (*Broken, error) {
 	return c.breakAt(ctx, addr, "/soft-break", key, token)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// nodeHeader names the node that is to answer. Releases that can't forward a request ignore it.
+// nodeHeader names the node that is to answer.
 const nodeHeader = "Stile-Node"
 
 // forActive returns the header of a request that the active node answers best.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -68,14 +67,7 @@ func (c *Client) history(ctx context.Context, header http.Header, addr string, q
 	}
 	v := url.Values{"limit": {strconv.Itoa(q.Limit)}, name: {hex.EncodeToString([]byte(q.Prefix))}}
 	h := new(History)
-	err := c.doWith(ctx, header, http.MethodGet, addr, "/history?"+v.Encode(), nil, h)
-	// Only a node has a status: any other server gets the error about a wrong port.
-	if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusNotFound {
-		if _, noStatus := c.Status(ctx, addr); noStatus == nil {
-			e.Code, e.Message = "too-old", "the release of this node keeps no history: upgrade it"
-		}
-	}
-	return h, err
+	return h, c.doWith(ctx, header, http.MethodGet, addr, "/history?"+v.Encode(), nil, h)
 }
 
 // MergeHistories returns the latest grants that any node remembers, each once.

@@ -37,15 +37,13 @@ func TestMergeHistories(t *testing.T) {
 	}
 }
 
-func TestHistoryWithoutTheRoute(t *testing.T) {
-	for route, want := range map[string]string{"/status": "keeps no history: upgrade it", "/other": "is this the admin port"} {
-		mux := http.NewServeMux()
-		mux.HandleFunc(route, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) })
-		s := httptest.NewServer(mux)
-		if _, err := new(Client).History(t.Context(), s.URL, HistoryQuery{Limit: 1}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("a server with %s: %v, want %q", route, err, want)
-		}
-		s.Close()
+func TestHistoriesOfAnotherServer(t *testing.T) {
+	s := httptest.NewServer(http.NotFoundHandler())
+	defer s.Close()
+	c := &Client{Addrs: []string{s.URL}}
+	answers := c.Histories(t.Context(), HistoryQuery{Limit: 1})
+	if len(answers) != 1 || !strings.Contains(fmt.Sprint(answers[0].Err), "is this the admin port") {
+		t.Errorf("got %+v, want a question about the port", answers)
 	}
 }
 

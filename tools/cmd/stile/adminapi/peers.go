@@ -40,7 +40,7 @@ func (s *Status) subjectOf(text string) (*Peer, string) {
 	return nil, text
 }
 
-// tellsOf reports whether the peer's fields say the same. Older nodes have only these fields, so ProblemsOf prints them.
+// tellsOf reports whether the peer's fields say the same. ProblemsOf prints these fields, because an account sees no problems.
 func (p *Peer) tellsOf(about string) bool {
 	if strings.HasPrefix(about, "is unreachable") {
 		return !p.Reachable

@@ -70,7 +70,7 @@ func TestProblems(t *testing.T) {
 			nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "node 1: dial tcp z: connect: connection refused", Cause: "connection refused"})},
 			want:  []string{"z: connection refused (reported by a)"},
 		},
-		"a failed dial, from a release that names no cause": {
+		"a problem without a short cause": {
 			nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "node 1: dial tcp z: connect: connection refused"})},
 			want:  []string{"z: node 1: dial tcp z: connect: connection refused (reported by a)"},
 		},

@@ -22,7 +22,7 @@ func (*accountsCommand) Help() string {
 
 HELD and WAITING are counted on the active node. max-connections applies to each node separately, so CONNECTIONS shows the highest count of any node. A dash means no limit. MAX-HOLD, the longest time for one lock, is shown if any account has that limit.
 
-Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if the nodes refused the request or are too old for this command.`
+Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if the nodes refused the request.`
 }
 
 func (k *accountsCommand) Run(a *app) error {

@@ -3,14 +3,12 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
-	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
 type handoffCommand struct {
@@ -61,8 +59,6 @@ func (h *handoffCommand) Run(a *app) error {
 			return err
 		case !errors.As(err, &e) || e.Code == "not-active":
 			tried = append(tried, err)
-		case e.Status == http.StatusNotFound:
-			return failed(ExitFailure, "%s runs a release without handoffs: upgrade it, or restart it to move the role", shown.Text(addr))
 		default:
 			return err
 		}

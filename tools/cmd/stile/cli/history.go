@@ -24,7 +24,7 @@ func (*historyCommand) Help() string {
 
 The column HOW says how the grant ended: released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other node's grant won). In async and sync mode, an entry is marked as uncertain if two nodes may have been active at the time. A time with ~ comes from the log of a node that has restarted. If the cluster had no active node for a while, such a time is too late by that amount.
 
-Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused, are too old, or run with --history off.`
+Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused the request or run with --history off.`
 }
 
 func (k *historyCommand) Run(a *app) error {

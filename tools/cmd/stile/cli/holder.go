@@ -26,7 +26,7 @@ func (*holderCommand) Help() string {
     stile lead scheduler --value 10.0.0.7:8080 -- ./scheduler
     stile holder scheduler --watch | while read -r token address; do …; done
 
-The answer was true a moment ago, and is no substitute for holding the lock. With --watch, stile keeps trying while the servers are unreachable or don't support values yet. It may miss a holder that held KEY only briefly.
+The answer was true a moment ago, and is no substitute for holding the lock. With --watch, stile keeps trying while the servers are unreachable. It may miss a holder that held KEY only briefly.
 
 Exit status: 0 if KEY is held, 123 if it is free, 122 no server.`
 }

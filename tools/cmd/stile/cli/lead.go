@@ -24,7 +24,7 @@ func (*leadCommand) Help() string {
 
 The command must stay in the foreground. For a server with worker processes, give --signal-command-only.
 
-A machine whose command has ended joins the queue again after a pause. If the command keeps exiting quickly, the pause grows from 100ms to 30s. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. While stile waits in the queue, it ignores them, except for the SIGHUP of a terminal that closes. If you give --value and the cluster doesn't support values yet, stile waits until the cluster is upgraded.
+A machine whose command has ended joins the queue again after a pause. If the command keeps exiting quickly, the pause grows from 100ms to 30s. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. While stile waits in the queue, it ignores them, except for the SIGHUP of a terminal that closes.
 
 When a leader's machine dies, the next machine takes over when the --lease expires. If only stile is killed, the next machine takes over as soon as the command has ended. A leader that is cut off from the servers ends its command before the lease expires. Each new leader gets a greater STILE_TOKEN. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced. Unless the servers run with --replication quorum, each side of a network partition can have a leader, too.
 

@@ -8,10 +8,8 @@ import (
 
 func TestReplicationMode(t *testing.T) {
 	for want, modes := range map[string][2]string{
-		"Replication mode: quorum":                  {"quorum", "quorum"},
-		"Replication mode: sync at a, async at b":   {"sync", "async"},
-		"Replication mode: unknown at a, sync at b": {"", "sync"},
-		"": {"", ""},
+		"Replication mode: quorum":                {"quorum", "quorum"},
+		"Replication mode: sync at a, async at b": {"sync", "async"},
 	} {
 		got := replicationMode([]adminapi.Answer[adminapi.Status]{
 			{Got: &adminapi.Status{Addr: "a", Replication: modes[0]}},

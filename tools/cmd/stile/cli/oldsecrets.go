@@ -27,7 +27,7 @@ A connection stays open when its secret is removed. --close ends the connection:
 
 Each node has its own connections, so give all nodes in --admin. Requests over HTTP appear with the address of the node that passes them on, and only for a few seconds after the last request.
 
-Exit status: 0 if every node of the cluster answered; 1 if some did not, or are missing in --admin; 122 if none answered, 125 if the nodes refused the request or are too old for this command.`
+Exit status: 0 if every node of the cluster answered; 1 if some did not, or are missing in --admin; 122 if none answered, 125 if the nodes refused the request.`
 }
 
 func (k *oldSecretsCommand) Run(a *app) error {

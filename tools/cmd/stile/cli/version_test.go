@@ -8,10 +8,10 @@ import (
 
 func TestClusterVersion(t *testing.T) {
 	for want, versions := range map[string][][2]int{
-		"":                                      {},
-		"Cluster version: 2":                    {{2, 2}, {2, 2}},
-		"Cluster version: 1; b allows 2":        {{1, 1}, {1, 2}},
-		"Cluster version: unknown at a, 2 at b": {{0, 0}, {2, 2}},
+		"":                                {},
+		"Cluster version: 2":              {{2, 2}, {2, 2}},
+		"Cluster version: 1; b allows 2":  {{1, 1}, {1, 2}},
+		"Cluster version: 1 at a, 2 at b": {{1, 1}, {2, 2}},
 	} {
 		nodes := []adminapi.Answer[adminapi.Status]{{}} // one does not answer
 		for i, v := range versions {
