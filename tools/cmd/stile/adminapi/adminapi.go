@@ -347,7 +347,7 @@ type Query struct {
 	order   string
 	after   url.Values
 	key     Key  // see Only
-	atOnce  bool // see TopAtOnce
+	atOnce  bool // see Top
 }
 
 // Only returns the query for exactly one key, which needs no scan of the lock table.
@@ -427,22 +427,13 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 const MaxTop = 100
 
 // Top requests the keys with the longest queues and those held the longest from one
-// server.
+// server. It does not wait for a scan of a large table: the page then has ScanPending.
 func (c *Client) Top(ctx context.Context, addr string) (*Page, error) {
-	return c.top(ctx, addr, false)
-}
-
-// TopAtOnce is Top, but does not wait for a scan of a large table: the page then has ScanPending.
-func (c *Client) TopAtOnce(ctx context.Context, addr string) (*Page, error) {
-	return c.top(ctx, addr, true)
-}
-
-func (c *Client) top(ctx context.Context, addr string, atOnce bool) (*Page, error) {
-	p, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "busiest", atOnce: atOnce})
+	p, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "busiest", atOnce: true})
 	if err != nil {
 		return nil, err
 	}
-	longest, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "longest", atOnce: atOnce})
+	longest, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "longest", atOnce: true})
 	if err != nil {
 		return nil, err
 	}

@@ -55,11 +55,7 @@ type HistoryQuery struct {
 	Limit  int  // 1 to 10,000
 }
 
-// History requests the history from one server.
-func (c *Client) History(ctx context.Context, addr string, q HistoryQuery) (*History, error) {
-	return c.history(ctx, http.Header{}, addr, q)
-}
-
+// history requests the history from one server.
 func (c *Client) history(ctx context.Context, header http.Header, addr string, q HistoryQuery) (*History, error) {
 	name := "prefix_hex"
 	if q.Exact {

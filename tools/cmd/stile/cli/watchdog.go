@@ -21,7 +21,7 @@ import (
 )
 
 // Guard is the main function of the watchdog, see [job.GuardArg].
-func Guard() { job.GuardWith(releaseForKilled) }
+func Guard() { job.Guard(releaseForKilled) }
 
 // releaseOrder is what the watchdog needs to release the locks of a stile that was killed.
 type releaseOrder struct {

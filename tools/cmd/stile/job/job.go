@@ -94,7 +94,7 @@ func (e *StartError) Error() string { return fmt.Sprintf("can't start %s: %v", e
 func (e *StartError) Unwrap() error { return e.Err }
 
 // Run executes its own program with these first arguments. For GuardArg, main must
-// call Guard or GuardWith. For StartArg, it must call Start with the remaining arguments.
+// call Guard. For StartArg, it must call Start with the remaining arguments.
 const (
 	GuardArg = "__guard"
 	StartArg = "__start"

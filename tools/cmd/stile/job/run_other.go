@@ -30,10 +30,7 @@ func Interrupt(bool) {}
 func Status(os.Signal) int { return 130 }
 
 // Guard is never run: Run starts none.
-func Guard() {}
-
-// GuardWith is never run, like Guard.
-func GuardWith(ReleaseFunc) {}
+func Guard(ReleaseFunc) {}
 
 // Start is never run either.
 func Start([]string) error { return errors.ErrUnsupported }

@@ -36,10 +36,7 @@ type watchdog struct {
 }
 
 // Guard is the main function of the guard, see GuardArg.
-func Guard() { GuardWith(nil) }
-
-// GuardWith is Guard for a guard that also releases the lock.
-func GuardWith(release ReleaseFunc) {
+func Guard(release ReleaseFunc) {
 	// The guard must survive signals to the whole job.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
 	threads.Reserve(threads.OfWatchdog)
@@ -195,7 +192,7 @@ func (w *watchdog) receiveRelease(run int) {
 // releaseWhenGone releases the lock after the death of Run, when the job is gone.
 func (w *watchdog) releaseWhenGone(release ReleaseFunc) {
 	deadline := func() time.Time { return time.Now().Add(max(w.leaseEnds.Sub(machineTime()), leastRelease)) }
-	if release == nil || w.releaseData == nil || !w.job.awaitGone(w.run, deadline()) {
+	if w.releaseData == nil || !w.job.awaitGone(w.run, deadline()) {
 		return
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), deadline())

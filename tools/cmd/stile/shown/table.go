@@ -13,10 +13,6 @@ type Table struct {
 	Rows    []Row
 	// MinWidth is the width below which no column shrinks.
 	MinWidth int
-	// WholeFirst keeps the cells of the first column whole. That column shrinks
-	// before any other, and a cell that is too wide gets a line of its own.
-	// stile itself doesn't set it. It stays because it is part of a released API.
-	WholeFirst bool
 }
 
 // Column describes a column of a Table.
@@ -48,11 +44,6 @@ func Cells(texts ...string) (list []Cell) {
 		list = append(list, Cell{Text: t})
 	}
 	return list
-}
-
-// Add appends a row.
-func (t *Table) Add(style lipgloss.Style, texts ...string) {
-	t.Rows = append(t.Rows, Row{Style: style, Cells: Cells(texts...)})
 }
 
 const gap = "  "
@@ -100,9 +91,6 @@ func (t *Table) layout(width int) []int {
 	}
 	for over(true) > 0 && leaveOut(false) {
 	}
-	if t.WholeFirst {
-		widths[0] = min(widths[0], max(t.MinWidth, widths[0]-over(false)))
-	}
 	// Cut the widest column first.
 	for n := over(false); n > 0; n-- {
 		widest := -1
@@ -129,12 +117,7 @@ func (t *Table) Draw(width, from int, line func(style lipgloss.Style, text strin
 	line(lipgloss.NewStyle().Bold(true), t.text(widths, Cells(names...), ""))
 	for i := min(from, len(t.Rows)); i < len(t.Rows); i++ {
 		r := &t.Rows[i]
-		cells := r.Cells
-		if t.WholeFirst && Width(cells[0].Text) > widths[0] {
-			line(r.Style, cells[0].Text)
-			cells = append([]Cell{{}}, cells[1:]...)
-		}
-		line(r.Style, t.text(widths, cells, r.Tail))
+		line(r.Style, t.text(widths, r.Cells, r.Tail))
 	}
 }
 

@@ -12,37 +12,23 @@ import (
 func TestFit(t *testing.T) {
 	const token = "259864247628988417"
 	long, name := strings.Repeat("schlüssel/", 22)+"ende", strings.Repeat("n", 60)+"ende"
-	fill := func() *Table {
-		t := newTable("KEY", "TOKEN", "HOLDER", "FOR")
-		t.Add(lipgloss.Style{}, long, token, name, "10s")
-		t.Add(lipgloss.Style{}, "short", token, "ann", "10s")
-		t.Add(lipgloss.Style{}, "", "waits", "bob")
-		return t
-	}
+	table := newTable("KEY", "TOKEN", "HOLDER", "FOR")
+	table.Rows = []Row{{Cells: Cells(long, token, name, "10s")}, {Cells: Cells("short", token, "ann", "10s")}, {Cells: Cells("", "waits", "bob")}}
 	for _, test := range []struct {
-		width, longest int // without a line that is a key
-		own            bool
-		holder         string
+		width, longest int
+		key, holder    string
 	}{
-		{315, 315, false, name},
-		{400, 315, false, name},
-		{314, 314, true, name},
-		// The holder is cut only when the key has made all the room it can.
-		{120, 120, true, name},
-		{115, 115, true, name},
-		{114, 114, true, name[:31] + "…" + name[33:]},
+		{315, 315, long, name},
+		{400, 315, long, name},
+		{314, 314, Cut(long, 223), name},
+		// The holder is cut only when the key is no wider.
+		{155, 155, Cut(long, 64), name},
+		{153, 153, Cut(long, 63), name[:31] + "…" + name[33:]},
 		// No column gets too narrow to be of use.
-		{40, 75, true, "nnnnnnnnnnnn…nnnnnnnende"},
+		{40, 75, Cut(long, 24), "nnnnnnnnnnnn…nnnnnnnende"},
 	} {
-		lines := draw(fill(), test.width)
-		first := []string{long, token, test.holder, "10s"}
-		if test.own {
-			if lines[1] != long {
-				t.Errorf("width %d: the key is %q", test.width, lines[1])
-				continue
-			}
-			lines, first = slices.Delete(lines, 1, 2), first[1:]
-		}
+		lines := draw(table, test.width)
+		first := []string{test.key, token, test.holder, "10s"}
 		longest := 0
 		for _, line := range lines {
 			longest = max(longest, utf8.RuneCountInString(line))
@@ -63,9 +49,11 @@ func TestFit(t *testing.T) {
 // Rows may be of different lengths, and characters of different widths.
 func TestColumnsStand(t *testing.T) {
 	table := newTable("ADMIN", "ROLE", "EPOCH")
-	table.Add(lipgloss.Style{}, "a", "unreachable")
-	table.Add(lipgloss.Style{}, "鍵鍵鍵鍵", "active", "60500000.0")
-	table.Add(lipgloss.Style{}, "b", "standby", "60500000.1")
+	table.Rows = []Row{
+		{Cells: Cells("a", "unreachable")},
+		{Cells: Cells("鍵鍵鍵鍵", "active", "60500000.0")},
+		{Cells: Cells("b", "standby", "60500000.1")},
+	}
 	want := []string{
 		"ADMIN     ROLE         EPOCH",
 		"a         unreachable",
@@ -78,7 +66,7 @@ func TestColumnsStand(t *testing.T) {
 }
 
 func newTable(columns ...string) *Table {
-	t := &Table{MinWidth: 24, WholeFirst: true}
+	t := &Table{MinWidth: 24}
 	for _, name := range columns {
 		t.Columns = append(t.Columns, Column{Name: name, Flexible: true})
 	}

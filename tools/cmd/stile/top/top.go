@@ -39,7 +39,7 @@ func poll(ctx context.Context, api *adminapi.Client) snapshot {
 	s, began := snapshot{}, time.Now()
 	s.nodes = adminapi.All(ctx, api, api.Status)
 	counted := time.Now()
-	if best := adminapi.Best(adminapi.OnePage(ctx, s.nodes, api.TopAtOnce)); best != nil {
+	if best := adminapi.Best(adminapi.OnePage(ctx, s.nodes, api.Top)); best != nil {
 		s.page = best.Got
 	}
 	s.at = time.Now()
