@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/stile-lock/stile/server/fencing"
 )
 
 // Epoch is a number and the node that has taken it. Every token has the epoch of its node.
@@ -50,7 +48,9 @@ func (p Position) Compare(q Position) int {
 func (p Position) String() string { return fmt.Sprintf("%v/%d", p.Term, p.Pos) }
 
 const (
+	// A fencing token has 31 bits for the epoch, and 4 for the node.
 	maxEpoch = 1<<31 - 1
+	maxNode  = 1<<4 - 1
 
 	epochLen    = 5
 	positionLen = epochLen + 8
@@ -72,7 +72,7 @@ func DecodeEpoch(b []byte) (e Epoch, rest []byte, err error) {
 		return Epoch{}, nil, errTruncated
 	}
 	e = Epoch{N: binary.BigEndian.Uint32(b), Node: b[4]}
-	if e.N > maxEpoch || e.Node >= fencing.MaxNodes || e.N == 0 && e.Node != 0 {
+	if e.N > maxEpoch || e.Node > maxNode || e.N == 0 && e.Node != 0 {
 		return Epoch{}, nil, errEpoch
 	}
 	return e, b[epochLen:], nil
