@@ -60,7 +60,7 @@ func TestReadSecretFile(t *testing.T) {
 	}
 	name := filepath.Join(t.TempDir(), "secret")
 	tooLong := vector{File: "sesame" + strings.Repeat("\n", secretFileTop), Error: "more than 64 KiB"}
-	for _, v := range append(vectors[vector](t, "../server/config/testdata/secrets.json"), tooLong) {
+	for _, v := range append(vectors[vector](t, "../server/internal/settings/config/testdata/secrets.json"), tooLong) {
 		raw, err := hex.DecodeString(v.Hex)
 		check(t, err)
 		check(t, os.WriteFile(name, append(raw, v.File...), 0o600))

@@ -32,7 +32,7 @@ machinery=(./conformance/mutants/client ./conformance/mutants/server)
 long_tests='Test(Determinism|SimulationNotices|SimulationNoticesPatches|SimulationOfLongRuns'
 long_tests+='|InterruptedMerge|HungDisk|BurstsOfRenewals|LeakOnDifferentVolumes|SnapshotOutlastsTheActiveNode)'
 # The tier quick has these packages, and all that no other list has, a new one too. The longest are first.
-quick=(./server/node ./server/sim ./client ./conformance/releases)
+quick=(./server/internal/serving/node ./server/internal/sim ./client ./conformance/releases)
 # make test-all runs it in parts, each of which starts when its client is built.
 certify=./conformance/certify
 # It needs the clients of all languages, so make test-all runs it after they are built.

@@ -98,7 +98,7 @@ func judgeHTTP(t *testing.T, turn sync.Locker, suite, testee string, ids []strin
 }
 
 func certifyHTTPAsClient(t *testing.T, suite string) {
-	testee, ids := program(t, "server/internal/httplocks/testee"), scenariosForHTTP(t)
+	testee, ids := program(t, "server/internal/serving/httplocks/testee"), scenariosForHTTP(t)
 	t.Logf("%d scenarios apply", len(ids))
 	busy := judgeHTTP(t, machine.RLocker(), suite, testee, ids)
 	for again := 0; again < 2 && len(busy) > 0; again++ {

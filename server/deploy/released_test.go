@@ -94,7 +94,7 @@ func TestReleasedChartValues(t *testing.T) {
 	}
 }
 
-// The tests of server/admin read no git history, so they have a list of what the alerts and dashboards select.
+// The tests of server/internal/serving/admin read no git history, so they have a list of what the alerts and dashboards select.
 func TestReleasedSelectorsAreListed(t *testing.T) {
 	const list = "admin/testdata/released-selectors.txt"
 	// Prometheus adds the label job, so the list need not have it.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/settings/config"
 )
 
 // settings is what stiled makes of these flags and this environment, with the

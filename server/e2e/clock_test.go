@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
 // These tests follow the steps under "Resetting the epoch" in docs/internals/edge-cases.md.

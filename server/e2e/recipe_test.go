@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/stile-lock/stile/conformance/need"
-	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/settings/certs"
 )
 
 // recipe is the block of commands below a heading of docs/security.md.

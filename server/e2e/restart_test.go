@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
 // refusesToStart runs stiled and fails the test unless it ends with the

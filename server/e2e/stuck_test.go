@@ -22,7 +22,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/stile-lock/stile/server/locktable"
+	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
 func (l *Loop) HandOff(context.Context, int) (uint8, error) {
@@ -34,7 +34,7 @@ func (l *Loop) HandOff(context.Context, int) (uint8, error) {
 func buildStuck(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	original, err := filepath.Abs("../internal/clusterloop/handoff.go")
+	original, err := filepath.Abs("../internal/peers/clusterloop/handoff.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/testserver"
+	"github.com/stile-lock/stile/server/internal/assembly/testserver"
 )
 
 // Server is one node or a cluster. Its methods end the test with Fatal if they fail. Nodes are

@@ -37,7 +37,7 @@ func buildSite(t *testing.T, page string) (site, printed string, err error) {
 	mdbook := filepath.Join(strings.TrimSpace(string(tool)), "bin/mdbook")
 
 	checkout := t.TempDir()
-	for _, dir := range []string{"tools/site", "server/admin/page"} {
+	for _, dir := range []string{"tools/site", "server/internal/serving/admin/page"} {
 		ok(t, os.CopyFS(filepath.Join(checkout, dir), os.DirFS(filepath.Join(root, dir))))
 	}
 	ok(t, os.WriteFile(filepath.Join(checkout, "tools/site/SUMMARY.md"), []byte("[Page](../../README.md)\n"), 0o644))

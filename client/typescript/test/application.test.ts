@@ -89,7 +89,7 @@ test("keyOf maps as the vectors say, and the error for a bad key names it", asyn
 });
 
 test("a secret file is read as the servers read it", async () => {
-	for (const { file, hex, secrets, error } of vectors("server/config/testdata/secrets.json")) {
+	for (const { file, hex, secrets, error } of vectors("server/internal/settings/config/testdata/secrets.json")) {
 		const bytes = Buffer.from(file ?? hex, hex ? "hex" : "utf8").toString("latin1");
 		if (error) {
 			assert.throws(

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/settings/config"
 )
 
 // checked is the result of --check for settings that Parse has accepted. The problem of an account

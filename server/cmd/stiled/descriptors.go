@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/settings/config"
 )
 
 // reserved file descriptors are for peers, the admin server, the state directory, and

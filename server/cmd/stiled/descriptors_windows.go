@@ -1,6 +1,6 @@
 package main
 
-import "github.com/stile-lock/stile/server/config"
+import "github.com/stile-lock/stile/server/internal/settings/config"
 
 // fitDescriptors does nothing, because Windows has no limit like ulimit -n.
 func fitDescriptors(*config.Config) {}

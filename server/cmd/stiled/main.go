@@ -16,16 +16,16 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"github.com/stile-lock/stile/server/admin"
 	"github.com/stile-lock/stile/server/buildinfo"
-	"github.com/stile-lock/stile/server/config"
-	"github.com/stile-lock/stile/server/fencing"
-	"github.com/stile-lock/stile/server/internal/crash"
-	"github.com/stile-lock/stile/server/internal/journal"
-	"github.com/stile-lock/stile/server/internal/logqueue"
-	"github.com/stile-lock/stile/server/internal/service"
-	"github.com/stile-lock/stile/server/internal/versions"
-	"github.com/stile-lock/stile/server/node"
+	"github.com/stile-lock/stile/server/internal/assembly/service"
+	"github.com/stile-lock/stile/server/internal/core/versions"
+	"github.com/stile-lock/stile/server/internal/serving/admin"
+	"github.com/stile-lock/stile/server/internal/serving/node"
+	"github.com/stile-lock/stile/server/internal/settings/config"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/system/crash"
+	"github.com/stile-lock/stile/server/internal/system/journal"
+	"github.com/stile-lock/stile/server/internal/system/logqueue"
 )
 
 // Exit statuses.

@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/stile-lock/stile/server/config"
-	"github.com/stile-lock/stile/server/fencing"
-	"github.com/stile-lock/stile/server/internal/access"
-	"github.com/stile-lock/stile/server/internal/disk"
-	"github.com/stile-lock/stile/server/internal/raftlog"
-	"github.com/stile-lock/stile/server/node"
+	"github.com/stile-lock/stile/server/internal/serving/node"
+	"github.com/stile-lock/stile/server/internal/settings/config"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/system/access"
+	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
 const discarded = `%s

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/logqueue"
+	"github.com/stile-lock/stile/server/internal/system/logqueue"
 )
 
 // closeLimit is how long after --stop-timeout a working node may take to close its connections and files.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/stile-lock/stile/server/internal/testserver"
+	"github.com/stile-lock/stile/server/internal/assembly/testserver"
 )
 
 // maxCommand is the longest line of input for a test server.

@@ -168,7 +168,7 @@ fn keys() {
 
 #[test]
 fn secret_files() {
-    for vector in list("server/config/testdata/secrets.json") {
+    for vector in list("server/internal/settings/config/testdata/secrets.json") {
         match crate::driver::secret::parse(
             &field(&vector, "file").unwrap_or_else(|| unhex(&vector["hex"])),
         ) {

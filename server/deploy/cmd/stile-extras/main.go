@@ -17,7 +17,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/tools/cmd/stile/shelldoc"
 )
 

@@ -10,7 +10,7 @@ import (
 // vectors reads cases that the tests of stiled read too.
 func vectors[T any](t *testing.T, name string) (cases T) {
 	t.Helper()
-	raw, err := os.ReadFile("../../../../server/config/testdata/" + name)
+	raw, err := os.ReadFile("../../../../server/internal/settings/config/testdata/" + name)
 	if err == nil {
 		err = json.Unmarshal(raw, &cases)
 	}

@@ -1,4 +1,4 @@
-{{/* These helpers read settings as stiled does, see server/internal/spelling. */}}
+{{/* These helpers read settings as stiled does, see server/internal/core/spelling. */}}
 
 {{/* A setting's name without letter case, dashes and underscores. */}}
 {{- define "stile.plainName" -}}

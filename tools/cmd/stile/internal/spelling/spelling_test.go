@@ -9,7 +9,7 @@ import (
 
 // The server's copy has the tests and the fuzz target.
 func TestIsTheServersCopy(t *testing.T) {
-	const original = "../../../../../server/internal/spelling/spelling.go"
+	const original = "../../../../../server/internal/core/spelling/spelling.go"
 	want, errOfOriginal := os.ReadFile(original)
 	got, err := os.ReadFile("spelling.go")
 	if !bytes.Equal(got, want) || len(got) == 0 {

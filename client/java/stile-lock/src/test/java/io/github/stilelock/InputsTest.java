@@ -72,7 +72,7 @@ class InputsTest {
   @Test
   void secretFiles(@TempDir Path directory) throws IOException {
     Path file = directory.resolve("file");
-    for (JsonObject vector : vectors("server/config/testdata/secrets.json")) {
+    for (JsonObject vector : vectors("server/internal/settings/config/testdata/secrets.json")) {
       Files.write(
           file,
           vector.has("hex")

@@ -1,0 +1,234 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"pgregory.net/rapid"
+
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// samples has one message of each type, with every field set, and its bytes.
+// Nodes of two versions talk while a cluster is being upgraded: the bytes stay.
+var samples = []struct {
+	msg  Message
+	want string // hex
+}{
+	{&Heartbeat{
+		Incarnation: 0x1234, Role: Active, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300},
+		Epoch: replication.Epoch{N: 1001, Node: 2},
+		Known: replication.Epoch{N: 1002, Node: 3}, Stopping: true, NoSavedEpoch: true, Reach: 0x8001,
+		Sees: 0x4002,
+		Beat: 128, Echo: 127, Ask: 1, Answer: 2, Clock: 5, Clients: [2]uint64{6, 7}, FailureTimeout: 1e9,
+	}, "01 341200000000000003e8030000022c01000000000000e903000002ea030000030100010000000180024080000000000000007f000000000000000100000000000000020000000000000005000000000000000600000000000000070000000000000000ca9a3b00000000"},
+	{&Hello{Heartbeat{Incarnation: 7, FailureTimeout: 1e9}, []byte("a:1"), []byte("a:1,b:2")}, "02 070000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000ca9a3b0000000003000000613a3107000000613a312c623a32"},
+	{&Join{Stream: 3, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "03 0300000000000000e8030000022c01000000000000"},
+	{&Ack{Stream: 3, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}, Frames: 5}, "04 0300000000000000e8030000022c010000000000000500000000000000"},
+	{&Prepare{ID: 4, Above: replication.Epoch{N: 1000, Node: 2}}, "05 0400000000000000e803000002"},
+	{&Prepared{ID: 4, Epoch: replication.Epoch{N: 1001, Node: 1}}, "06 0400000000000000e903000001"},
+	{&Go{ID: 4, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "07 0400000000000000e8030000022c01000000000000"},
+	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true, Frozen: 6}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c800000001060000000000000004000000726f7773"},
+	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
+	{&agreed{2}, "0a 02000000"},
+	{&keep{4}, "0b 0400000000000000"},
+	{&descends{}, "0c"},
+}
+
+func TestEncoding(t *testing.T) {
+	for _, s := range samples {
+		want, err := hex.DecodeString(strings.ReplaceAll(s.want, " ", ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := Append([]byte("before"), s.msg); !bytes.Equal(got, append([]byte("before"), want...)) {
+			t.Errorf("%T is encoded as\n%x, want\n%x", s.msg, got[len("before"):], want)
+		}
+		got, err := Decode(want)
+		if err != nil {
+			t.Fatalf("%T: %v", s.msg, err)
+		}
+		if diff := cmp.Diff(s.msg, got); diff != "" {
+			t.Errorf("%T (-want +got):\n%s", s.msg, diff)
+		}
+		if replication.IsFrame(want) {
+			t.Errorf("%T looks like a frame of the stream", s.msg)
+		}
+	}
+}
+
+func TestDecodeRefuses(t *testing.T) {
+	status := func(change func(*Heartbeat)) []byte {
+		s := *samples[0].msg.(*Heartbeat)
+		change(&s)
+		return Append(nil, &s)
+	}
+	offer := Append(nil, &Offer{Part: Part{From: 1, To: 2, Epoch: replication.Epoch{N: 1}}})
+	tests := []struct {
+		name string
+		b    []byte
+	}{
+		{"nothing", nil},
+		{"type 0", []byte{0}},
+		{"an unknown type", []byte{byte(len(newMessage)), 1}},
+		{"a frame of the stream", []byte{0x80, 1, 2, 3}},
+		{"a byte too many", append(Append(nil, &Join{Stream: 1}), 0)},
+		{"a role that is none", status(func(s *Heartbeat) { s.Role = Active + 1 })},
+		{"a fetch by node 16", Append(nil, &Fetch{From: 16})},
+		{"no failure timeout", status(func(s *Heartbeat) { s.FailureTimeout = 0 })},
+		{"a failure timeout of nothing", status(func(s *Heartbeat) { s.FailureTimeout = uint64(time.Millisecond) - 1 })},
+		{"a failure timeout without end", status(func(s *Heartbeat) { s.FailureTimeout = 1 << 63 })},
+		{"a fetch from node 16", Append(nil, &Fetch{To: 16})},
+		{"an epoch of 32 bits", status(func(s *Heartbeat) { s.Epoch.N = 1 << 31 })},
+		{"an epoch of node 16", status(func(s *Heartbeat) { s.Epoch.Node = 16 })},
+		{"an offer from node 16", append([]byte{offer[0], 16}, offer[2:]...)},
+		{"rows that are not there", append(offer[:len(offer)-4:len(offer)-4], 5, 0, 0, 0, 'a', 'b')},
+		{"rows of a length that overflows", append(offer[:len(offer)-4:len(offer)-4], 0xff, 0xff, 0xff, 0xff)},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			if msg, err := Decode(tt.b); !errors.Is(err, ErrMessage) || msg != nil {
+				t.Errorf("Decode(%x) = %+v, %v", tt.b, msg, err)
+			}
+		})
+	}
+}
+
+func TestEpochs(t *testing.T) {
+	for _, n := range []uint32{0, 1, 127, 128, 1<<31 - 1} {
+		want := &Prepare{ID: 1, Above: replication.Epoch{N: n, Node: 15}}
+		got, err := Decode(Append(nil, want))
+		if diff := cmp.Diff(Message(want), got); err != nil || diff != "" {
+			t.Errorf("%d: %v\n%s", n, err, diff)
+		}
+	}
+}
+
+func genEpoch(t *rapid.T, label string) replication.Epoch {
+	return replication.Epoch{
+		N:    rapid.OneOf(rapid.Uint32Range(0, 300), rapid.Uint32Range(0, 1<<31-1)).Draw(t, label),
+		Node: rapid.Uint8Range(0, 15).Draw(t, label+" node"),
+	}
+}
+
+func genPosition(t *rapid.T, label string) replication.Position {
+	return replication.Position{Term: genEpoch(t, label), Pos: rapid.Uint64().Draw(t, label+" position")}
+}
+
+// genMessage returns any message that a node could send.
+func genMessage(t *rapid.T) Message {
+	id := func(label string) uint8 { return rapid.Uint8Range(0, 15).Draw(t, label) }
+	switch newMessage[rapid.IntRange(1, len(newMessage)-1).Draw(t, "type")]().(type) {
+	case *Heartbeat:
+		return &Heartbeat{
+			Incarnation: rapid.Uint64().Draw(t, "incarnation"), Role: Role(rapid.IntRange(0, int(Active)).Draw(t, "role")),
+			Position: genPosition(t, "position"), Epoch: genEpoch(t, "epoch"), Known: genEpoch(t, "known"),
+			Stopping: rapid.Bool().Draw(t, "stopping"), CannotPersist: rapid.Bool().Draw(t, "cannot persist"),
+			NoSavedEpoch: rapid.Bool().Draw(t, "no saved epoch"), Diverged: rapid.Bool().Draw(t, "diverged"), Paused: rapid.Bool().Draw(t, "paused"), Sync: rapid.Bool().Draw(t, "sync"),
+			Sees: rapid.Uint16().Draw(t, "sees"), Reach: rapid.Uint16().Draw(t, "reach"),
+			Beat: rapid.Uint64().Draw(t, "beat"), Echo: rapid.Uint64().Draw(t, "echo"),
+			Ask: rapid.Uint64().Draw(t, "ask"), Answer: rapid.Uint64().Draw(t, "answer"),
+			Clock:          rapid.Uint64().Draw(t, "clock"),
+			Clients:        [2]uint64{rapid.Uint64().Draw(t, "clients"), rapid.Uint64().Draw(t, "and")},
+			FailureTimeout: rapid.Uint64Range(uint64(time.Millisecond), uint64(time.Hour)).Draw(t, "failure timeout"),
+		}
+	case *Hello:
+		text := rapid.SliceOfN(rapid.Byte(), 0, 60)
+		return &Hello{Heartbeat{FailureTimeout: uint64(time.Second)}, text.Draw(t, "advertise"), text.Draw(t, "peers")}
+	case *Join:
+		return &Join{rapid.Uint64().Draw(t, "stream"), genPosition(t, "position")}
+	case *Ack:
+		return &Ack{rapid.Uint64().Draw(t, "stream"), genPosition(t, "position"), rapid.Uint64().Draw(t, "frames")}
+	case *Prepare:
+		return &Prepare{rapid.Uint64().Draw(t, "id"), genEpoch(t, "above")}
+	case *Prepared:
+		return &Prepared{rapid.Uint64().Draw(t, "id"), genEpoch(t, "epoch")}
+	case *Fetch:
+		return &Fetch{id("from"), id("to"), rapid.Uint64().Draw(t, "offer"), rapid.Uint32().Draw(t, "parts"), rapid.Bool().Draw(t, "done"), rapid.Bool().Draw(t, "stalled")}
+	case *descends:
+		return &descends{}
+	case *keep:
+		return &keep{rapid.Uint64().Draw(t, "id")}
+	case *agreed:
+		return &agreed{rapid.Uint32().Draw(t, "version")}
+	case *Go:
+		return &Go{rapid.Uint64().Draw(t, "id"), genPosition(t, "position")}
+	}
+	return &Offer{
+		Part: Part{From: id("from"), To: id("to"), ID: rapid.Uint64().Draw(t, "id"), Epoch: genEpoch(t, "epoch"), Seq: rapid.Uint32().Draw(t, "seq"), Last: rapid.Bool().Draw(t, "last")},
+		Rows: rapid.SliceOfN(rapid.Byte(), 0, 60).Draw(t, "rows"),
+	}
+}
+
+func TestRoundTrip(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		want := genMessage(t)
+		got, err := Decode(Append(nil, want))
+		if err != nil {
+			t.Fatalf("%+v: %v", want, err)
+		}
+		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+			t.Fatalf("(-sent +received):\n%s", diff)
+		}
+	})
+}
+
+// decodes checks what Decode makes of any bytes: nothing, or a message that
+// is the same when it is sent on.
+func decodes(t interface {
+	Helper()
+	Fatalf(string, ...any)
+}, b []byte,
+) (ok bool) {
+	t.Helper()
+	before := slices.Clone(b)
+	msg, err := Decode(b)
+	if !bytes.Equal(before, b) {
+		t.Fatalf("Decode has changed %x to %x", before, b)
+	}
+	if err != nil {
+		if msg != nil || !errors.Is(err, ErrMessage) {
+			t.Fatalf("Decode(%x) = %+v, %v", b, msg, err)
+		}
+		return false
+	}
+	again, err := Decode(Append(nil, msg))
+	if err != nil {
+		t.Fatalf("%x is %+v, which can't be sent on: %v", b, msg, err)
+	}
+	if !reflect.DeepEqual(msg, again) {
+		t.Fatalf("%x, sent on (-first +then):\n%s", b, cmp.Diff(msg, again))
+	}
+	return true
+}
+
+func TestDamage(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		b := Append(nil, genMessage(t))
+		for n := range b {
+			if decodes(t, b[:n]) {
+				t.Fatalf("the first %d bytes of %x are a message, too", n, b)
+			}
+		}
+		for i := range len(b) * 8 {
+			b[i/8] ^= 1 << (i % 8)
+			decodes(t, b)
+			b[i/8] ^= 1 << (i % 8)
+		}
+	})
+}
+
+func FuzzDecode(f *testing.F) {
+	for _, s := range samples {
+		f.Add(Append(nil, s.msg))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) { decodes(t, b) })
+}

@@ -1,0 +1,378 @@
+package cluster
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
+)
+
+// Config is what [New] needs to know of the node and its cluster.
+type Config struct {
+	Self        uint8  // id of this node
+	Peers       List   // with this node
+	Incarnation uint64 // a random number of this process
+
+	Heartbeat, FailureTimeout, StartupTimeout, StopTimeout time.Duration
+	// FailbackDelay is how long a node of higher priority must have been ready
+	// before it becomes active again. Negative: it never does by itself.
+	FailbackDelay time.Duration
+
+	// Sync: answers wait until the standbys in sync have the change. A standby that lags for
+	// longer than SyncTimeout is no longer in sync.
+	Sync        bool
+	SyncTimeout time.Duration
+
+	// Known is the highest epoch in the epoch file, zero if there was none.
+	Known replication.Epoch
+
+	// Version is the cluster version in the epoch file, and MaxVersion the highest one that this
+	// node allows. 0 is the oldest.
+	Version, MaxVersion int
+
+	// Clients returns a digest of each secret that clients may use here, and of
+	// whether they need a certificate, as the given incarnation sends them. Two
+	// nodes that share a digest accept the same clients. 0 means none. A nil
+	// function disables the comparison.
+	Clients func(incarnation uint64) [2]uint64
+
+	// Clock returns the epoch that this node's clock stands for, and MetClock
+	// receives that of each peer. Nil functions disable the comparison.
+	Clock    func() uint64
+	MetClock func(epoch uint64)
+
+	// KeepLog is how many bytes of the stream are kept for standbys that
+	// reconnect. 0 means replication.DefaultKeep.
+	KeepLog int
+
+	// KeepFinished is how many finished requests are kept for a node that is away. 0 means 500,000.
+	KeepFinished int
+}
+
+// Member decides the role of one node, and keeps its lock table in step with
+// the cluster.
+//
+// Its owner calls it from one goroutine, except for Next and KickAll, which are
+// safe for any. Tick is due at least every quarter of a heartbeat.
+type Member struct {
+	cfg     Config
+	actions actions  // reached through do
+	acted   bool     // since step last applied the rules
+	spun    bool     // the rules did not come to rest, so the process ends
+	replica *replica // nil in tests of the rules alone
+
+	rank  int    // of this node
+	list  string // Config.Peers
+	peers []*peer
+	byID  [MaxPeers]*peer
+
+	now       Time
+	beat      uint64 // number of the last heartbeat
+	startedAt Time
+	version   int  // of the cluster
+	resumedAt Time // end of the last pause; the start counts as one
+
+	startupEnds Time // of the startup timeout, in which pauses don't count
+
+	role Role
+	why  string // the reason for the role
+	term term   // the present one, or the last in which this node was active
+
+	epochs   epochs
+	election election
+	handoffs handoffs
+	split    split
+	stop     stop
+	answers  answers
+
+	included included
+	descends bool // its table descends from the common one
+	upToDate Time // when this node last had all that the active node had told of
+
+	follow  *following
+	streams uint64 // how many this node has asked for
+
+	lastOffer uint64 // the greatest id of an offer of this node, as far as this process knows
+
+	inSync    uint16 // the standbys that must have applied a change before it is answered
+	committed uint64 // as last passed to the table
+
+	lastSent Heartbeat                                                   // as last sent to all
+	counts   struct{ promotions, handoffs, stepDowns, conflicts uint64 } // for the status
+}
+
+// New returns a member that is joining. It does nothing before the first Tick.
+func New(cfg Config, env Environment, table Table, now Time) *Member {
+	r := newReplica(&cfg, env, table)
+	m := newMember(cfg, r, now)
+	m.replica, r.addr = r, m.Addr
+	return m
+}
+
+func newMember(cfg Config, a actions, now Time) *Member {
+	m := &Member{
+		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, startupEnds: now + cfg.StartupTimeout,
+		epochs:    epochs{known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N, noneSaved: cfg.Known.N == 0},
+		election:  election{lastActive: now},
+		handoffs:  handoffs{giver: giver{handedTo: -1}},
+		answers:   answers{lastUseful: now},
+		committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
+	}
+	for rank, p := range cfg.Peers {
+		if p.ID == cfg.Self {
+			m.rank = rank
+			continue
+		}
+		m.addPeer(p.ID, rank)
+	}
+	return m
+}
+
+func (m *Member) addPeer(id uint8, rank int) *peer {
+	p := &peer{id: id, rank: rank, silentSince: m.now}
+	m.peers = append(m.peers, p)
+	m.byID[id] = p
+	m.actions.ForgetSharedWith(id)
+	return p
+}
+
+// do returns the actions for the next call, and has step apply the rules once more
+// after it.
+func (m *Member) do() actions {
+	m.acted = true
+	return m.actions
+}
+
+func (m *Member) send(peer uint8, msg Message) { m.do().Send(peer, Append(nil, msg)) }
+
+func (m *Member) log(level slog.Level, text string, attrs ...slog.Attr) {
+	m.do().Log(level, text, attrs)
+}
+
+// Addr is the address of a node, also for clients. It is empty if it is unknown.
+func (m *Member) Addr(id uint8) string {
+	if i, ok := m.cfg.Peers.Index(id); ok {
+		return m.cfg.Peers[i].Addr
+	}
+	if p := m.byID[id]; p != nil {
+		return p.advertise
+	}
+	return ""
+}
+
+// Role is the node's role.
+func (m *Member) Role() Role { return m.role }
+
+// Active reports whether the node is active.
+func (m *Member) Active() bool { return m.role == Active }
+
+// Position is the log position of the table.
+func (m *Member) Position() replication.Position { return m.actions.Position() }
+
+// LastLook is the time of the latest call that looked at the clock. Everything
+// that follows from that time, such as a pause before it, is done.
+func (m *Member) LastLook() Time { return m.now }
+
+// Tick lets time pass.
+func (m *Member) Tick(now Time) {
+	m.advanceClock(now)
+	m.step()
+	m.noteShared()
+}
+
+// Stop makes the node hand off its role; Environment.Done follows.
+func (m *Member) Stop(now Time) {
+	m.advanceClock(now)
+	if !m.stop.begun {
+		m.stop.begun, m.stop.since = true, m.now
+	}
+	m.step()
+}
+
+// errHello is an error of a peer's hello. Peers agree on the version before.
+var errHello = errors.New("it answers, but its first message can't be read: set --replication quorum on all nodes or on none")
+
+// LinkUp reports a connection whose handshake is complete. out is the one that
+// this node dialed and sends on, else it is the one that it receives on. gen
+// identifies it. A hello that can't be read is an error: the connection is
+// reset, and if this node dialed it, the dial has failed.
+func (m *Member) LinkUp(now Time, peer uint8, out bool, gen uint64, hello []byte) error {
+	m.advanceClock(now)
+	defer m.step()
+	msg, err := Decode(hello)
+	if hello, ok := msg.(*Hello); err == nil && ok {
+		m.linkUp(peer, out, gen, hello)
+		return nil
+	}
+	m.reset(peer)
+	if p := m.byID[peer]; p != nil {
+		p.dialing = out
+		m.dialFailed(peer, false, true)
+	}
+	return errHello
+}
+
+// LinkDown reports the end of a connection. ended: the peer's kernel closed it
+// in good order, as it does when a process ends.
+func (m *Member) LinkDown(now Time, peer uint8, out bool, gen uint64, ended bool) {
+	m.advanceClock(now)
+	m.linkDown(peer, out, gen, ended)
+	m.step()
+}
+
+// DialFailed reports that a peer could not be reached. refused: no process
+// listens there. incompatible: a node answered, but no link is possible. If
+// neither is set there was no answer.
+func (m *Member) DialFailed(now Time, peer uint8, refused, incompatible bool) {
+	m.advanceClock(now)
+	m.dialFailed(peer, refused, incompatible)
+	m.step()
+}
+
+// Receive takes a message or a frame of the stream from a peer. It does not
+// keep the payload.
+func (m *Member) Receive(now Time, peer uint8, payload []byte) {
+	if replication.IsFrame(payload) {
+		epoch, err := m.replica.apply(peer, payload)
+		m.streamed(now, peer, epoch, err)
+		return
+	}
+	msg, err := Decode(payload)
+	if err != nil {
+		m.advanceClock(now)
+		m.log(slog.LevelError, "can't read a peer's message", slog.Int("peer", int(peer)))
+		m.reset(peer)
+		m.step()
+		return
+	}
+	switch msg := msg.(type) {
+	case *Fetch:
+		m.replica.fetched(msg)
+	case *Ack:
+		m.replica.acknowledged(peer, msg)
+	}
+	m.receive(now, peer, msg)
+}
+
+func (m *Member) receive(now Time, id uint8, msg Message) {
+	m.advanceClock(now)
+	p := m.byID[id]
+	if p == nil {
+		return
+	}
+	p.heard = m.now
+	switch msg := msg.(type) {
+	case *Heartbeat:
+		m.receiveHeartbeat(p, msg)
+	case *Join:
+		switch {
+		case msg.Stream != 0:
+			p.join = msg
+		case m.follow != nil && m.follow.peer == p.id:
+			m.follow = nil // its stream has ended
+		}
+	case *Ack:
+		m.receiveAck(p, msg)
+	case *Prepare:
+		m.receivePrepare(p, msg)
+	case *Prepared:
+		m.receivePrepared(p, msg)
+	case *Go:
+		m.receiveGo(p, msg)
+	case *Fetch:
+		m.receiveFetch(p, msg)
+	case *Offer:
+		m.receiveOffer(msg)
+	case *keep:
+		if s := m.handoffs.prepared; s != nil && s.id == msg.ID && s.from == p.id {
+			s.keep = true
+		}
+	case *descends:
+		p.descends = true
+	case *agreed:
+		m.raiseVersion(int(msg.Version))
+	}
+	m.step()
+}
+
+// streamed notes that a frame of the stream came from a peer, with an epoch if
+// it had one. An error means that the stream can't be continued.
+func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error) {
+	m.advanceClock(now)
+	if p := m.byID[id]; p != nil {
+		p.heard = m.now
+		if p.known && p.state.Role == Active {
+			m.election.noteActive(m.now)
+		}
+	}
+	m.learn(epoch)
+	if err != nil && m.follow != nil {
+		m.log(slog.LevelWarn, "replication failed: reconnecting", slog.Int("peer", int(id)), slog.Any("error", err))
+		m.reset(id)
+	}
+	m.step()
+}
+
+// Overrun reports that Next found a peer too slow for its stream.
+func (m *Member) Overrun(now Time, peer uint8, stream uint64) {
+	m.advanceClock(now)
+	if p := m.byID[peer]; p != nil && p.feeding == stream {
+		m.overrun(p)
+	}
+	m.step()
+}
+
+// step applies the rules until they ask for nothing more: what is done for one,
+// such as a mode that is set or a table that stands still, may be what another
+// waits for.
+func (m *Member) step() {
+	var rounds contract.Rounds
+	for m.acted = true; m.acted && !m.spun; {
+		m.spun = rounds.Exceeded(0)
+		if m.spun {
+			m.actions.Fail(contract.Spinning("the rules of priority failover"))
+			return
+		}
+		m.acted = false
+		m.applyRules()
+		m.actions.Acknowledge(m.epochs.mayAck())
+		m.commit()
+	}
+}
+
+func (m *Member) applyRules() {
+	m.included.add(m.Position())
+	m.checkLinks()
+	m.shareDescent()
+	m.storeKnown()
+	m.confirmRole()
+	if m.role == Active {
+		m.activeRules()
+	} else {
+		m.standbyRules()
+	}
+	if m.role == Active {
+		m.keepInSync(m.noteBehind())
+	}
+	m.startStreams()
+	m.finishStop()
+	m.setMode()
+	m.sendHeartbeats()
+	m.agreeOnVersion()
+}
+
+// activeRules applies the rules of an active node.
+func (m *Member) activeRules() {
+	m.term.wasAlone = m.term.wasAlone || m.alone()
+	m.resolveSplitBrain()
+	if m.role != Active {
+		return
+	}
+	m.updateEpoch()
+	m.handOff()
+}
+
+func bit(id uint8) uint16 { return 1 << id }

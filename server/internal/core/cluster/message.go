@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// Message is a message between nodes. The stream has a format of its own.
+type Message interface {
+	// layout returns the number of the message's type, the struct with its fields, which
+	// have fixed sizes, and its texts; see Append.
+	layout() (kind byte, fields any, texts []*[]byte)
+}
+
+// Heartbeat is the state of its sender. It is sent at once when something in it has
+// changed.
+type Heartbeat struct {
+	Incarnation uint64 // a random number of the process
+	Role        Role
+
+	// Position is the sender's. Of an active it is of its own term.
+	Position replication.Position
+	// Epoch is the highest one that an active node uses. Known is the highest one
+	// that the sender knows, its own included.
+	Epoch, Known replication.Epoch
+
+	Stopping      bool // it hands off its role and ends
+	CannotPersist bool // it can't store an epoch
+	NoSavedEpoch  bool // it started without an epoch file
+	Diverged      bool // its table has other changes than its position says, as it has stepped down
+	Paused        bool // it was paused, and waits for answers from all peers
+	Sync          bool // as active, it answers what the standbys in sync have applied
+
+	Reach uint16 // ids of the nodes that it has a live link to, as bits, and its own
+	Sees  uint16 // ids of the active nodes that it has heard from lately
+
+	// Beat is the sender's clock when it sent this. Echo is the latest Beat that
+	// it received from the receiver on a link that is still up.
+	Beat, Echo uint64
+	// Ask is the number of the sender's latest question. Answer is that of the
+	// receiver's latest question which the sender has received. What a heartbeat
+	// with Answer n says was true after question n was asked.
+	Ask, Answer uint64
+
+	// Clock is the epoch that the sender's clock stands for, 0 if it is unknown.
+	Clock uint64
+
+	// Clients is Config.Clients of the sender, for its Incarnation.
+	Clients [2]uint64
+
+	FailureTimeout uint64 // ns
+}
+
+// Hello is the first message of a new link.
+type Hello struct {
+	Heartbeat
+	Advertise, Peers []byte // the address of the sender, and its list of peers
+}
+
+// Join asks the receiver for its stream, from the sender's position on. Without a
+// Stream it says that the stream to the receiver has ended.
+type Join struct {
+	Stream   uint64 // names the stream; each Join has a new one
+	Position replication.Position
+}
+
+// Ack acknowledges what the sender has applied and received of the stream.
+type Ack struct {
+	Stream   uint64
+	Position replication.Position
+	Frames   uint64 // how many frames of the stream have come
+}
+
+// Prepare asks a standby to prepare for a handoff: to store an epoch above Above, and
+// to answer Prepared. Without an ID it ends that.
+type Prepare struct {
+	ID    uint64
+	Above replication.Epoch
+}
+
+// Prepared answers Prepare. Epoch.N is 0 if the sender could not store an epoch, or
+// can't become active.
+type Prepared struct {
+	ID    uint64
+	Epoch replication.Epoch
+}
+
+// Go makes the receiver active. The sender is a standby from then on.
+type Go struct {
+	ID       uint64
+	Position replication.Position // which the receiver must have
+}
+
+// Fetch asks an active node of lower priority for its changes, and says what has arrived. Like
+// an Offer it may travel through a node that both can reach.
+type Fetch struct {
+	From, To uint8
+	Offer    uint64 // the id of the offer that From is merging, 0 before the first part
+	Parts    uint32 // how many parts of it have arrived, without a gap
+	Done     bool   // the last one is among them, so To steps down
+	Stalled  bool   // no part has come for a failure timeout
+}
+
+// Offer is a part of an active node's changes. It answers Fetch.
+type Offer struct {
+	Part
+	Rows []byte // encoded records
+}
+
+// Part says which part of which offer it is.
+type Part struct {
+	From, To uint8
+	ID       uint64            // of the offer
+	Epoch    replication.Epoch // the highest that From knows
+	Seq      uint32            // 0 is the first
+	Last     bool
+	Frozen   time.Duration // for how long the table of From has stood still
+}
+
+// agreed says that all nodes have allowed a cluster version. It is for nodes that speak that version.
+type agreed struct{ Version uint32 }
+
+// keep follows the Prepare with its ID, if an operator has asked for the handoff: the successor is to keep the role.
+type keep struct{ ID uint64 }
+
+// descends says that the sender's table descends from the common one; see common.go. It is for nodes that offer their table.
+type descends struct{}
+
+func (m *Heartbeat) layout() (byte, any, []*[]byte) { return 1, m, nil }
+func (m *Hello) layout() (byte, any, []*[]byte) {
+	return 2, &m.Heartbeat, []*[]byte{&m.Advertise, &m.Peers}
+}
+func (m *Join) layout() (byte, any, []*[]byte)     { return 3, m, nil }
+func (m *Ack) layout() (byte, any, []*[]byte)      { return 4, m, nil }
+func (m *Prepare) layout() (byte, any, []*[]byte)  { return 5, m, nil }
+func (m *Prepared) layout() (byte, any, []*[]byte) { return 6, m, nil }
+func (m *Go) layout() (byte, any, []*[]byte)       { return 7, m, nil }
+func (m *Offer) layout() (byte, any, []*[]byte)    { return 8, &m.Part, []*[]byte{&m.Rows} }
+func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }
+func (m *agreed) layout() (byte, any, []*[]byte)   { return 10, m, nil }
+func (m *keep) layout() (byte, any, []*[]byte)     { return 11, m, nil }
+func (m *descends) layout() (byte, any, []*[]byte) { return 12, m, nil }

@@ -1,0 +1,234 @@
+package cluster
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// replica is this node's copy of the lock table: what the rules of a [Member]
+// decide, it does to the table and to the streams.
+type replica struct {
+	Environment
+	table   Table
+	addr    func(id uint8) string
+	keepLog int
+
+	receiver *replication.Receiver // nil while the node is active
+	log      *replication.Log      // what can be sent on: of a standby, what it has applied
+	staged   []*locktable.Shard    // the snapshot that is being received
+	// diverged: this node was active beside another one and stepped down. Its
+	// position is where its term began, but its table has other changes.
+	diverged bool
+
+	from     int // the peer that the stream comes from, -1 if there is none
+	stream   uint64
+	frames   uint64 // how many of the stream have come
+	ackDue   bool   // positions were reached that are not acknowledged
+	frameDue bool   // frames have come that are not acknowledged
+	acked    replication.Position
+
+	// applyChange applies change to a shard. It is made once, as each closure is an allocation.
+	change      *locktable.Change
+	applyChange func(*locktable.Shard)
+
+	merge  merge
+	shared shared
+	feeds  feeds
+}
+
+func newReplica(cfg *Config, env Environment, table Table) *replica {
+	r := &replica{
+		Environment: env, table: table, keepLog: cfg.KeepLog,
+		receiver: replication.NewReceiver(replication.Position{}), from: -1,
+	}
+	r.applyChange = func(s *locktable.Shard) { s.Apply(table.Now(), r.change) }
+	r.shared.all = r.noProgress()
+	r.shared.keptFrom = r.shared.all.until
+	r.shared.mostKept = cmp.Or(cfg.KeepFinished, defaultKeepFinished)
+	r.each(func(s *locktable.Shard) {
+		s.Follow(table.Now())
+		s.Shared(table.Now(), r.shared.keptFrom)
+	})
+	return r
+}
+
+// each calls f with every shard, under its lock.
+func (r *replica) each(f func(*locktable.Shard)) {
+	for i := range r.table.Shards() {
+		r.table.With(i, f)
+	}
+}
+
+func (r *replica) Position() replication.Position {
+	if r.receiver == nil {
+		return r.log.Position()
+	}
+	return r.receiver.Position()
+}
+
+func (r *replica) Diverged() bool { return r.diverged }
+
+func (r *replica) Syncing() bool { return r.receiver != nil && r.receiver.Syncing() }
+
+func (r *replica) Cut(peer uint8) {
+	r.feeds.clear(peer)
+	r.Environment.Cut(peer)
+}
+
+func (r *replica) Promote(term replication.Epoch, start uint32, forkPoint replication.Position, gap time.Duration) {
+	r.feeds.dropOffer()
+	r.log = replication.NewLogAt(Start(term, start), forkPoint, r.keepLog)
+	r.receiver, r.from, r.staged, r.ackDue, r.diverged = nil, -1, nil, false, false
+	r.table.UseTokens(term, start, false)
+	r.table.SetLog(r.log)
+	now := r.table.Now()
+	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })
+}
+
+// Demote keeps the log for other standbys, unless the table has diverged.
+func (r *replica) Demote(at replication.Position) {
+	r.feeds.dropOffer()
+	r.table.SetLog(nil)
+	now := r.table.Now()
+	r.each(func(s *locktable.Shard) { s.Follow(now) })
+	if at != r.log.Position() {
+		// Changes that no client was told of may be lost.
+		r.table.Abandon()
+		r.log, r.diverged = nil, true
+		r.each(func(s *locktable.Shard) { s.FailUnsentGrants(now) })
+	}
+	r.receiver, r.from = replication.NewReceiver(at), -1
+	r.merge = merge{}
+}
+
+func (r *replica) UseEpoch(e replication.Epoch, start uint32, ahead bool) {
+	r.log.Append(&replication.Record{Kind: replication.EpochTaken, Epoch: e})
+	r.table.UseTokens(e, start, ahead)
+	r.kickAll()
+}
+
+func (r *replica) Committed(pos uint64) { r.table.Committed(pos) }
+
+func (r *replica) SetMode(mode Mode, active uint8) {
+	addr := ""
+	if mode == Redirect {
+		addr = r.addr(active)
+	}
+	r.table.SetMode(mode, addr)
+}
+
+func (r *replica) Follow(peer uint8, stream uint64) {
+	r.feeds.dropOffer()
+	r.from, r.stream, r.frames = int(peer), stream, 0
+	r.acked = replication.Position{}
+	r.receiver.Expect(stream)
+}
+
+// apply takes in a frame of the stream. It returns the highest epoch in it.
+func (r *replica) apply(peer uint8, frame []byte) (epoch replication.Epoch, err error) {
+	if r.receiver == nil || int(peer) != r.from {
+		return epoch, nil
+	}
+	if replication.StreamOf(frame) == r.stream {
+		r.frames++
+	}
+	err = r.receiver.Frame(frame, sink{r, &epoch})
+	at := r.receiver.Position()
+	if r.log != nil && r.log.Term() != at.Term {
+		r.feeds.stopSnapshots() // their rows would be of this term, under positions of the one before
+	}
+	if r.log == nil && at != (replication.Position{}) && !r.diverged || r.log != nil && r.log.Position() != at {
+		r.log = replication.NewLogAt(at, replication.Position{}, r.keepLog)
+	}
+	// The rows of a snapshot change no position, and are acknowledged as well:
+	// the sender waits for that.
+	r.ackDue, r.frameDue = r.ackDue || err == nil, err == nil
+	return epoch, err
+}
+
+func (r *replica) Acknowledge(applied bool) {
+	applied = applied && !r.diverged // its position is not that of its table
+	if !r.frameDue && !(r.ackDue && applied) {
+		return
+	}
+	if applied {
+		r.acked, r.ackDue = r.Position(), false
+	}
+	r.frameDue = false
+	if r.from >= 0 {
+		r.Send(uint8(r.from), Append(nil, &Ack{Stream: r.stream, Position: r.acked, Frames: r.frames}))
+	}
+}
+
+// sink applies the records that the receiver reads.
+type sink struct {
+	*replica
+	epoch *replication.Epoch // the highest one read
+}
+
+func (s sink) learn(e replication.Epoch) {
+	if s.epoch.Less(e) {
+		*s.epoch = e
+	}
+}
+
+func (s sink) Apply(rec *replication.Record) {
+	s.change = &rec.Change
+	switch {
+	case rec.Kind == replication.EpochTaken:
+		s.learn(rec.Epoch)
+	case rec.Change.Kind == locktable.LeasesExtended:
+		s.each(s.applyChange)
+	default:
+		s.table.With(s.shardOf(s.change), s.applyChange)
+	}
+	if s.log != nil && s.log.Position() == s.receiver.Position() {
+		s.log.Append(rec)
+	}
+}
+
+// shardOf is the shard that a change belongs to. Of a finished request only the
+// hash of its key is known.
+func (r *replica) shardOf(c *locktable.Change) int {
+	if c.Kind == locktable.FinishedEarlier {
+		return r.table.ShardOf(c.KeyHash())
+	}
+	return r.table.ShardOf(locktable.HashKey(c.Key))
+}
+
+func (s sink) Stage() {
+	s.staged = make([]*locktable.Shard, s.table.Shards())
+	for i := range s.staged {
+		s.staged[i] = s.table.NewShard(i)
+		s.staged[i].Follow(s.table.Now())
+		s.staged[i].Shared(s.table.Now(), s.shared.keptFrom)
+	}
+}
+
+func (s sink) StageApply(rec *replication.Record) {
+	switch {
+	case rec.Kind == replication.EpochTaken:
+		s.learn(rec.Epoch)
+	case rec.Change.Kind == locktable.LeasesExtended:
+		for _, staged := range s.staged {
+			staged.Apply(s.table.Now(), &rec.Change)
+		}
+	default:
+		s.staged[s.shardOf(&rec.Change)].Apply(s.table.Now(), &rec.Change)
+	}
+}
+
+func (s sink) Install() {
+	for i, staged := range s.staged {
+		s.table.With(i, func(sh *locktable.Shard) { sh.Install(staged, s.table.Now()) })
+	}
+	s.staged = nil
+	s.forgetSharedExcept(s.from)
+	s.log, s.diverged = nil, false // apply begins a new log
+	for id := range s.feeds.each {
+		s.feeds.stop(uint8(id)) // their rows are of the old table
+	}
+}

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/stile-lock/stile/server/internal/core/versions"
+)
+
+// Version is the cluster version, as far as this node knows. It never falls.
+func (m *Member) Version() int { return m.version }
+
+// Introduce reports the highest cluster version that a peer allows. It precedes the LinkUp of
+// each connection that this node has dialed. Without it a peer speaks the oldest version.
+func (m *Member) Introduce(peer uint8, speaks int) {
+	if p := m.byID[peer]; p != nil {
+		p.speaks, p.toldVersion = speaks, 0
+	}
+}
+
+// agreeOnVersion raises the cluster version when all nodes allow it, and tells the peers: some
+// of them may not reach all nodes (formats.md).
+func (m *Member) agreeOnVersion() {
+	if m.version < m.cfg.MaxVersion && !m.stop.begun {
+		m.raiseVersion(m.commonVersion())
+	}
+	if m.version == versions.Oldest && m.role != Active {
+		return // a starting node must not raise its peers above one that it has not met yet
+	}
+	for _, p := range m.peers {
+		if p.out.up && p.toldVersion < m.version && p.speaks >= m.version {
+			p.toldVersion = m.version
+			m.send(p.id, &agreed{uint32(m.version)})
+		}
+	}
+}
+
+// commonVersion is the highest version that all nodes allow now, 0 if one of them can't be asked.
+// A node that is down or stops may come back with any release.
+func (m *Member) commonVersion() int {
+	common, reached := m.cfg.MaxVersion, bit(m.cfg.Self)
+	for _, p := range m.peers {
+		if p.usable() && !p.state.Stopping {
+			common, reached = min(common, p.speaks), reached|bit(p.id)
+		} else if m.isListed(p) || p.reached != gone {
+			return 0
+		}
+	}
+	// A peer's list may have a node that this one's lacks.
+	if slices.ContainsFunc(m.peers, func(p *peer) bool { return p.usable() && p.state.Reach&^reached != 0 }) {
+		return 0
+	}
+	return common
+}
+
+func (m *Member) raiseVersion(to int) {
+	if to > m.version && to <= m.cfg.MaxVersion {
+		m.version = to
+		m.log(slog.LevelInfo, "cluster version raised", slog.Int("version", to))
+	}
+}

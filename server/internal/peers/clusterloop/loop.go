@@ -1,0 +1,190 @@
+package clusterloop
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/admit"
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/quorum"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/peers/transport"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+)
+
+// maxPosted is how many calls can wait for the loop before post blocks.
+const maxPosted = 256
+
+// ErrStopped says that the loop has ended. Package node exports it, so its text names that package.
+var ErrStopped = errors.New("node: stopped")
+
+// Loop runs a member. Any goroutine may call its exported methods.
+type Loop struct {
+	cfg         Config
+	peers       cluster.List // with this node
+	self        cluster.Peer
+	incarnation uint64
+
+	node      Node
+	admission *admit.Node
+	mesh      *transport.Mesh
+	writer    *raftlog.Writer // nil without a quorum
+	writers   sync.WaitGroup  // the goroutines that write to the state directory
+
+	// The member, which is also one of the other two.
+	member   contract.NodeMember
+	priority *cluster.Member
+	quorum   *quorum.Member
+
+	posts     chan func(now time.Duration)
+	frames    chan func(now time.Duration) // of the stream; posts come first
+	wake      chan struct{}                // the member is to be called soon
+	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
+
+	failed   chan error
+	mayEnd   chan struct{} // closed when the member has stopped
+	quit     chan struct{} // closed by Halt
+	quitOnce sync.Once
+	ended    chan struct{} // closed when the loop has ended
+
+	links   links
+	tokens  tokens
+	version atomic.Int32 // the member's cluster version, for other goroutines
+
+	// As the node was last told. Only the loop uses them.
+	role      cluster.Role
+	otherTerm replication.Epoch
+}
+
+// run is the only goroutine that calls the member.
+func (l *Loop) run() {
+	defer close(l.ended)
+	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
+	defer ticker.Stop()
+	tick := l.member.Tick
+	l.pass(tick)
+	for {
+		select {
+		case <-l.quit:
+			l.tokens.endWatch()
+			l.links.lastHello = l.member.Hello()
+			return
+		case f := <-l.posts:
+			l.pass(f)
+		case f := <-l.frames:
+			// Heartbeats wait for one frame of the stream, never for several.
+			for len(l.posts) > 0 {
+				l.pass(<-l.posts)
+			}
+			l.pass(f)
+		case <-l.wake:
+			runtime.Gosched() // connections that have requests ready share the next entry of the log
+			l.pass(tick)
+		case <-ticker.C:
+			l.watchClock()
+			l.pass(tick)
+		}
+	}
+}
+
+// pass calls f with the time, and tells the node what has changed. After a pause, no connection of a client is read
+// before the member has noticed the pause. Not every f makes it look at the clock, so the node gets the time of its
+// last look.
+func (l *Loop) pass(f func(time.Duration)) {
+	now := l.cfg.Clock()
+	l.busySince.Store(int64(now))
+	defer l.busySince.Store(0)
+	f(now)
+	l.node.Passed(l.member.LastLook())
+	l.passOnVersion()
+	l.passOnSpace()
+	l.node.SetSplit(l.priority != nil && l.priority.MayBeSplit())
+	l.node.SetCutOff(l.member.CutOff())
+	if l.member.Role() != l.role {
+		l.passOnRole()
+	}
+	id, term, known := l.member.Other()
+	if known && term != l.otherTerm {
+		l.otherTerm = term
+		l.node.OtherBecameActive(l.member.Addr(id), term.N)
+	}
+}
+
+func (l *Loop) passOnRole() {
+	l.role = l.member.Role()
+	l.node.RoleChanged(l.member.Status())
+}
+
+// post has the loop call f, unless the loop ends first.
+func (l *Loop) post(f func(now time.Duration)) {
+	select {
+	case l.posts <- f:
+	case <-l.quit:
+	}
+}
+
+// call has the loop call f, and waits for that. It returns false if the loop has ended.
+func (l *Loop) call(f func()) bool {
+	done := make(chan struct{})
+	l.post(func(time.Duration) {
+		f()
+		close(done)
+	})
+	select {
+	case <-done:
+		return true
+	case <-l.ended:
+		return false
+	}
+}
+
+// Failed delivers the reason why the process must end.
+func (l *Loop) Failed() <-chan error { return l.failed }
+
+func (l *Loop) fail(reason string) {
+	select {
+	case l.failed <- errors.New(reason):
+	default:
+	}
+}
+
+// Leave hands off the active role if this node has it. It returns when the node may end, or ctx does.
+func (l *Loop) Leave(ctx context.Context) {
+	if l.Alone() {
+		return
+	}
+	l.post(l.member.Stop)
+	select {
+	case <-l.mayEnd:
+	case <-ctx.Done():
+	}
+}
+
+// Halt ends the loop at once, and waits for that.
+func (l *Loop) Halt() {
+	l.quitOnce.Do(func() { close(l.quit) })
+	<-l.ended
+}
+
+// Halting returns a channel that Halt closes.
+func (l *Loop) Halting() <-chan struct{} { return l.quit }
+
+// Close is Halt, but also closes the links and the files.
+func (l *Loop) Close() {
+	l.Halt()
+	l.mesh.Close()
+	closed := make(chan struct{})
+	go func() {
+		l.writers.Wait()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-time.After(time.Second): // the disk hangs
+	}
+}

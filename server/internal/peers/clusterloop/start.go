@@ -1,0 +1,167 @@
+package clusterloop
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/admit"
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/peers/transport"
+	"github.com/stile-lock/stile/server/internal/settings/config"
+	"github.com/stile-lock/stile/server/internal/storage/audit"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/system/secrets"
+)
+
+// Config has the settings of a node, and what its loop needs beside them. Fields without a comment are those of
+// node.RuntimeConfig.
+type Config struct {
+	*config.Config
+	MaxVersion int          // the highest cluster version that the node speaks
+	RaftLog    *raftlog.Log // nil without a quorum
+
+	Addr  net.Addr
+	Store *fencing.Store
+	Wall  func() time.Time
+	Log   *slog.Logger
+	Audit *audit.Log
+	Clock func() time.Duration
+	Dial  func(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// Node is the part of a node that serves clients, as the loop uses it.
+type Node interface {
+	// These are quorum.Table without the tokens, which the loop has.
+	Now() locktable.Time
+	Shards() int
+	ShardOf(keyHash uint64) int
+	With(shard int, f func(*locktable.Shard))
+	NewShard(shard int) *locktable.Shard
+	SetLog(*replication.Log)
+	SetMode(mode cluster.Mode, active string)
+	Committed(pos uint64)
+	Abandon()
+	Reset()
+
+	// Passed tells when the member has last looked at the clock.
+	Passed(at time.Duration)
+	// SetCutOff tells whether the active node is out of reach.
+	SetCutOff(cutOff bool)
+	// SetSplit tells whether another node may be active beside this one.
+	SetSplit(split bool)
+	// LinkLost tells that a link with a peer has ended. Unlike the other methods, any goroutine calls it.
+	LinkLost()
+
+	// RoleChanged and OtherBecameActive tell of events for operators.
+	RoleChanged(status cluster.Status)
+	OtherBecameActive(addr string, epoch uint32)
+	// Problems returns the limits at which the node refuses clients.
+	Problems() []string
+}
+
+// New returns a loop that does nothing before Start.
+func New(cfg Config) *Loop {
+	if cfg.Clock == nil {
+		cfg.Clock = clock
+	}
+	cfg.Config = new(*cfg.Config) // some settings are changed below
+	l := &Loop{
+		cfg: cfg, incarnation: rand.Uint64() | 1,
+		posts: make(chan func(time.Duration), maxPosted), frames: make(chan func(time.Duration)), wake: make(chan struct{}, 1),
+		mayEnd: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}), failed: make(chan error, 1),
+	}
+	if cfg.Self < 0 {
+		// A cluster of one, without heartbeats to wait for.
+		l.peers = cluster.List{{Addr: cfg.Addr.String()}}
+		l.self = l.peers[0]
+		cfg.Heartbeat, cfg.FailureTimeout = 4*time.Second, time.Minute
+	} else {
+		l.peers, l.self = cfg.PeerList, cfg.PeerList[cfg.Self]
+		cfg.Advertise = l.self.Addr
+	}
+	l.mesh = l.newMesh()
+	return l
+}
+
+// Settings returns the settings as the node has to use them.
+func (l *Loop) Settings() *config.Config { return l.cfg.Config }
+
+// Self is the id of this node.
+func (l *Loop) Self() uint8 { return l.self.ID }
+
+// Alone reports whether no other node can join, and no log of changes is kept.
+func (l *Loop) Alone() bool { return l.cfg.Self < 0 && l.cfg.RaftLog == nil }
+
+// Clock is the monotonic clock of the loop.
+func (l *Loop) Clock() func() time.Duration { return l.cfg.Clock }
+
+// Mesh has the links with the peers.
+func (l *Loop) Mesh() *transport.Mesh { return l.mesh }
+
+// Start makes the member, and runs the loop. admission is that of the node.
+func (l *Loop) Start(node Node, admission *admit.Node) {
+	l.node, l.admission = node, admission
+	now := l.cfg.Clock()
+	env := environment{Mesh: l.mesh, Node: node, loop: l}
+	if l.cfg.RaftLog != nil {
+		l.startQuorum(env, now)
+		l.member = l.quorum
+	} else {
+		l.priority = cluster.New(l.memberConfig(), env, env, now)
+		l.member = l.priority
+	}
+	l.passOnVersion()
+	l.member.Tick(now)
+	node.Passed(l.member.LastLook())
+	l.passOnRole()
+	go l.run()
+}
+
+func (l *Loop) memberConfig() cluster.Config {
+	cfg := l.cfg
+	version := cfg.Store.Version()
+	if l.Alone() {
+		version = cfg.MaxVersion
+	}
+	return cluster.Config{
+		Self: l.self.ID, Peers: l.peers, Incarnation: l.incarnation,
+		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
+		StopTimeout:   cfg.StopTimeout * 9 / 10, // the rest is left to answer the clients
+		FailbackDelay: cfg.FailbackDelay,
+		Sync:          cfg.Replication == "sync",
+		SyncTimeout:   cfg.LagTimeout(),
+		Known:         replication.Epoch(cfg.Store.Known()),
+		Version:       version, MaxVersion: cfg.MaxVersion,
+		Clients: func(incarnation uint64) [2]uint64 {
+			return clientAuth(cfg.Secrets, l.mutualTLS(), incarnation, cfg.Accounts.Digest()...)
+		},
+		Clock: l.wallSecond, MetClock: l.metClock,
+	}
+}
+
+// clientAuth is cluster.Config.Clients. A digest is keyed by a secret and valid for one
+// process only, so it is useless to a node without the secret.
+func clientAuth(accepted *secrets.Set, mutual bool, incarnation uint64, accounts ...byte) (digests [2]uint64) {
+	set := accepted.All()
+	if len(set) == 0 {
+		set = [][]byte{nil}
+	}
+	for i := range min(len(set), len(digests)) {
+		mac := secrets.NewMAC(set[i])
+		mac.Write(fmt.Appendf(nil, "stile client secret\n%d %t", incarnation, mutual))
+		mac.Write(accounts)
+		digests[i] = binary.LittleEndian.Uint64(mac.Sum(nil))
+	}
+	return digests
+}
+
+// mutualTLS reports whether clients and peers must show a certificate.
+func (l *Loop) mutualTLS() bool { return l.cfg.TLS != nil && l.cfg.TLS.Mutual() }

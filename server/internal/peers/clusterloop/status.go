@@ -1,0 +1,44 @@
+package clusterloop
+
+import (
+	"slices"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+)
+
+// Status returns the state of the cluster as this node sees it.
+func (l *Loop) Status() (s cluster.Status) {
+	l.call(func() { s = l.status() })
+	return s
+}
+
+func (l *Loop) status() cluster.Status {
+	s := l.member.Status()
+	s.CutOff = l.member.CutOff()
+	s.Version, s.Speaks = l.member.Version(), l.cfg.MaxVersion
+	s.Problems = append(s.Problems, l.problems(s.KnownEpoch)...)
+	for i := range s.Peers {
+		p := &s.Peers[i]
+		link := &l.links.byPeer[p.ID]
+		p.Release, p.Speaks = link.release, link.speaks
+		if p.Reachable && link.cannotReconnect != "" {
+			p.Differs = slices.Concat(p.Differs, []string{link.cannotReconnect})
+		}
+		if p.Problem == "" && !p.Reachable {
+			p.Problem, p.Cause = link.failure.why, link.failure.cause
+		}
+	}
+	return s
+}
+
+// problems returns those that the member does not know of.
+func (l *Loop) problems(knownEpoch uint32) []string {
+	all := l.node.Problems()
+	if problem := l.cfg.Audit.Problem(); problem != "" {
+		all = append(all, problem)
+	}
+	if l.writer != nil {
+		all = append(all, l.writer.Problems(l.quorum.ShortOfSpace(), l.quorum.Fill())...)
+	}
+	return append(all, l.clockProblems(knownEpoch)...)
+}

@@ -1,0 +1,93 @@
+package transport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/stile-lock/stile/server/internal/core/versions"
+)
+
+const (
+	// lineVersion is in the first line. handshakeVersion is in the number of the dial, and is the acceptor's first byte.
+	lineVersion, handshakeVersion = 1, 2
+
+	// offerShift is where the number of a dial has the dialer's highest version.
+	offerShift = 56
+)
+
+// maxRelease is the greatest length of a release's name.
+const maxRelease = 64
+
+// settingsField begins the field of an introduction that has Config.Settings.
+const settingsField = "settings="
+
+// introduction is what a node says of its versions and its settings.
+type introduction struct {
+	speaks   int // the highest cluster version that it allows
+	needs    int // the cluster version as it knows it
+	release  string
+	settings string
+}
+
+// introduction returns this node's.
+func (m *Mesh) introduction() introduction {
+	own := introduction{speaks: max(m.cfg.MaxVersion, versions.Oldest), needs: versions.Oldest, release: cmp.Or(m.cfg.Release, "unknown")}
+	if m.cfg.Version != nil {
+		own.needs = m.cfg.Version()
+	}
+	if m.cfg.Settings != nil {
+		own.settings = m.cfg.Settings()
+	}
+	return own
+}
+
+func (i introduction) encode() []byte {
+	release := strings.Map(func(r rune) rune {
+		if notPrintable(r) {
+			return '_'
+		}
+		return r
+	}, i.release)
+	return fmt.Appendf(nil, "%d %d %.*s %s%s", i.speaks, i.needs, maxRelease, release, settingsField, i.settings)
+}
+
+func notPrintable(r rune) bool { return r <= ' ' || r > '~' }
+
+// ErrVersion says that two nodes have no version in common.
+var ErrVersion = errors.New("the versions don't fit")
+
+var errIntroduction = fmt.Errorf("%w: the peer's introduction can't be read: upgrade all nodes to the previous release first, or stop all nodes to upgrade them", ErrVersion)
+
+// parseIntroduction ignores further fields, which a later release may add.
+func parseIntroduction(text []byte) (introduction, error) {
+	f := strings.SplitN(string(text), " ", 5)
+	if len(f) < 4 || !strings.HasPrefix(f[3], settingsField) {
+		return introduction{}, errIntroduction
+	}
+	speaks, err1 := strconv.ParseUint(f[0], 10, 31)
+	needs, err2 := strconv.ParseUint(f[1], 10, 31)
+	release := f[2]
+	if err1 != nil || err2 != nil || needs > speaks ||
+		release == "" || len(release) > maxRelease || strings.ContainsFunc(release, notPrintable) {
+		return introduction{}, errIntroduction
+	}
+	return introduction{speaks: int(speaks), needs: int(needs), release: release, settings: f[3][len(settingsField):]}, nil
+}
+
+// tooOld returns an error if one of two nodes can't speak the cluster version of the other one.
+func tooOld(a uint8, ofA introduction, b uint8, ofB introduction) error {
+	if ofB.speaks < ofA.needs {
+		a, b = b, a
+		ofA, ofB = ofB, ofA
+	}
+	if ofA.speaks >= ofB.needs {
+		return nil
+	}
+	return fmt.Errorf("node %d (release %s) speaks cluster version %d at most, and node %d (release %s) is at version %d, which never falls: "+
+		"upgrade node %[1]d, or remove its --max-cluster-version", a, ofA.release, ofA.speaks, b, ofB.release, ofB.needs)
+}
+
+var errWrongProof = fmt.Errorf("%w: the peer does not have this node's cluster secret: set the same --cluster-secret-file on all nodes", errUnproved)

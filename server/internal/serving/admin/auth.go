@@ -1,0 +1,125 @@
+package admin
+
+import (
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/system/secrets"
+)
+
+// maxWrong is how many different wrong secrets an address may send in a minute before
+// /status reports it. Loopback addresses count too: a web page can send requests
+// through a browser on this machine.
+const maxWrong = 10
+
+// Why a request was refused.
+const (
+	missing = iota
+	wrong
+	refusalKinds
+)
+
+var refusalNames = [refusalKinds]string{"missing", "wrong"}
+
+// reader wraps handlers that change nothing. A local request needs no secret, but a wrong
+// one is refused everywhere: its sender expects to see no more than that secret shows.
+func (s *Server) reader(h http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		hasSecret := len(s.cfg.Secrets.All())+len(s.cfg.ReadSecrets.All()) > 0
+		if !hasSecret && s.cfg.Accounts == nil {
+			s.readWithoutSecrets(w, r, h)
+			return
+		}
+		// stile sends the clients' secret if it has no other. That secret is not wrong.
+		given, ok := secretOf(r)
+		anonymous := !ok || s.cfg.ClientSecrets.Has([]byte(given))
+		insecure := !s.loopback && !hasSecret
+		allowed := anonymous && (insecure || s.isLocal(r)) || s.authorized(w, r, true)
+		if allowed {
+			h(w, r)
+		}
+	})
+}
+
+// readWithoutSecrets serves a node that has no secret to ask for. Whoever puts a proxy before
+// it means to publish it, but a web page that names another host is still kept out.
+func (s *Server) readWithoutSecrets(w http.ResponseWriter, r *http.Request, h http.HandlerFunc) {
+	if s.loopback && !namesLoopback(r.Host) {
+		fail(w, http.StatusForbidden, "forbidden", "the request names the host "+strconv.Quote(r.Host)+", but this server listens on loopback only: use 127.0.0.1 or localhost, or start the node with --admin-secret-file and send the secret")
+		return
+	}
+	h(w, r)
+}
+
+// changer wraps handlers that change something. They always need the admin secret.
+func (s *Server) changer(h http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case len(s.cfg.Secrets.All()) == 0:
+			fail(w, http.StatusForbidden, "forbidden", withoutSecret(r.URL.Path))
+		case s.authorized(w, r, false):
+			h(w, r)
+		}
+	})
+}
+
+// withoutSecret says what to do about a change that a node without secrets refuses. For a stuck
+// lock, a restart is the wrong first advice: it can free every other lock too.
+func withoutSecret(path string) string {
+	const restart = "restart the node with --admin-secret-file (or --secret-file); a node without peers loses all locks at a restart, unless it runs in quorum mode"
+	if path != "/break" && path != softBreakPath {
+		return "moving the active role or closing connections needs a secret, and this node has none: " + restart
+	}
+	return "breaking a lock needs a secret, and this node has none. You can free the lock with `stile release KEY --token TOKEN`, " +
+		"but only if its holder is dead: a holder that still runs would work at the same time as the next holder. To allow breaks, " + restart
+}
+
+// authorized checks the secret, and responds with an error if it is missing or wrong.
+// Read secrets are valid if readOnly is set.
+func (s *Server) authorized(w http.ResponseWriter, r *http.Request, readOnly bool) bool {
+	given, ok := secretOf(r)
+	if !ok {
+		s.refused[missing].Add(1)
+		w.Header().Set("WWW-Authenticate", `Bearer realm="stile"`)
+		fail(w, http.StatusUnauthorized, "unauthorized", "a secret is missing: send the header Authorization: Bearer SECRET")
+		return false
+	}
+	if s.cfg.ReadSecrets.Has([]byte(given)) {
+		// A read secret can't break locks even if --admin-secret-file has it too.
+		if !readOnly {
+			fail(w, http.StatusForbidden, "read-only", "this secret is from --read-secret-file and is read-only: to change anything, send the one from --admin-secret-file")
+		}
+		return readOnly
+	}
+	if !s.cfg.Secrets.Has([]byte(given)) {
+		s.refused[wrong].Add(1)
+		s.wrong.Add(source(r), []byte(given), time.Now())
+		s.logWrong.Log(s.cfg.Log, slog.LevelWarn, "admin request refused: wrong secret",
+			slog.String("remote", r.RemoteAddr), slog.String("path", r.URL.Path))
+		w.Header().Set("WWW-Authenticate", `Bearer realm="stile", error="invalid_token"`)
+		fail(w, http.StatusUnauthorized, "unauthorized", "the secret is wrong")
+		return false
+	}
+	return true
+}
+
+// secretOf returns the secret of a request. The page sends it in a header of its
+// own, because behind a proxy with a password Authorization has that password.
+func secretOf(r *http.Request) (given string, ok bool) {
+	if given := r.Header.Get("Stile-Secret"); given != "" {
+		return given, true
+	}
+	scheme, given, ok := strings.Cut(r.Header.Get("Authorization"), " ")
+	return given, ok && strings.EqualFold(scheme, "Bearer")
+}
+
+// source returns the address that wrong secrets are counted for; the zero value if
+// the connection has no IP address.
+func source(r *http.Request) netip.Addr {
+	at, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return secrets.Source(at.Addr())
+}

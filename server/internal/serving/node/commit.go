@@ -1,0 +1,184 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// In sync mode an answer that tells of a change leaves when the standbys have that
+// change. The answers of a connection stay in one buffer and in order: later ones leave
+// after it.
+
+// commits knows which changes the other nodes have, and who waits for them.
+type commits struct {
+	log        atomic.Pointer[replication.Log] // of the changes; nil: this node is not active
+	pos        atomic.Uint64                   // in that log, up to which answers may be sent
+	progressed signal                          // log or pos has changed
+
+	mu       sync.Mutex
+	awaiting []*conn // with answers that wait
+}
+
+func (c *commits) position() uint64 { return c.pos.Load() }
+
+func (c *commits) advance(pos uint64) {
+	c.pos.Store(pos)
+	c.progressed.fire()
+}
+
+// backlog is how many changes are uncommitted.
+func (c *commits) backlog() uint64 {
+	log, committed := c.log.Load(), c.pos.Load()
+	if log == nil {
+		return 0
+	}
+	end := log.Pos()
+	return end - min(committed, end)
+}
+
+// waitFor reports false if ctx ends before the position is committed.
+func (c *commits) waitFor(ctx context.Context, pos uint64) bool {
+	for progressed := c.progressed.next(); c.position() < pos; progressed = c.progressed.next() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-progressed:
+		}
+	}
+	return true
+}
+
+// awaitLastCommit waits a moment for the changes that the connections have left when they closed. A grant
+// that nobody got is undone then (SPEC.md 6.5), and would be back after a restart if only the grant were on disk.
+func (n *Node) awaitLastCommit(ctx context.Context) {
+	log := n.commits.log.Load()
+	if log == nil || !n.sync || ctx.Err() != nil {
+		return
+	}
+	soon, cancel := context.WithTimeout(ctx, lastCommitWithin)
+	defer cancel()
+	committed := n.commits.waitFor(soon, log.Pos())
+	if !committed {
+		n.cfg.Log.Warn("stopping before the last changes are committed",
+			slog.String("hint", "a lock that no client got may stay held until its lease ends; check the disk and the other nodes"))
+	}
+}
+
+// lastCommitWithin bounds a stop when the disk hangs or no majority answers.
+const lastCommitWithin = time.Second
+
+// await lists a connection with answers that wait. Called with the lock of its outbound held.
+func (c *commits) await(waiting *conn) {
+	waiting.out.awaiting = true
+	c.mu.Lock()
+	c.awaiting = append(c.awaiting, waiting)
+	c.mu.Unlock()
+}
+
+// takeAwaiting returns the connections that are listed, and empties the list.
+func (c *commits) takeAwaiting() []*conn {
+	c.mu.Lock()
+	conns := c.awaiting
+	c.awaiting = nil
+	c.mu.Unlock()
+	for _, waiting := range conns {
+		waiting.out.mu.Lock()
+		waiting.out.awaiting = false
+		waiting.out.mu.Unlock()
+	}
+	return conns
+}
+
+// uncommitted says that out.buf[start:] waits for the change at a position of the log.
+// The positions in a connection's list rise.
+type uncommitted struct {
+	start int
+	pos   uint64
+}
+
+// awaitCommit has the line that is about to be appended wait for a change. Called with
+// o.mu held.
+func (o *outbound) awaitCommit(pos uint64) {
+	last := len(o.uncommitted) - 1
+	if pos > o.c.n.commits.position() && (last < 0 || o.uncommitted[last].pos < pos) {
+		o.uncommitted = append(o.uncommitted, uncommitted{len(o.buf), pos})
+	}
+}
+
+// committed returns how much of buf may be written. If that is not all, Committed flushes
+// the connection later. Called with o.mu held.
+func (o *outbound) committed() int {
+	n := o.c.n
+	for {
+		at, committed := 0, n.commits.position()
+		for at < len(o.uncommitted) && o.uncommitted[at].pos <= committed {
+			at++
+		}
+		o.uncommitted = o.uncommitted[:copy(o.uncommitted, o.uncommitted[at:])]
+		switch {
+		case len(o.uncommitted) == 0:
+			return len(o.buf)
+		case o.awaiting:
+			return o.uncommitted[0].start
+		}
+		n.commits.await(o.c)
+		// Look again: Committed may have been called before the connection was listed.
+	}
+}
+
+// awaitsCommit reports whether answers wait for other nodes.
+func (o *outbound) awaitsCommit() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.uncommitted) > 0
+}
+
+// putBack returns the part of the answers before end, and puts the rest back into the
+// buffer. Called with o.mu held.
+func (o *outbound) putBack(buf []byte, grants []pendingGrant, end int) ([]byte, []pendingGrant) {
+	o.buf = append(o.buf, buf[end:]...)
+	for i := range o.uncommitted {
+		o.uncommitted[i].start -= end
+	}
+	first := 0
+	for first < len(grants) && grants[first].end <= end {
+		first++
+	}
+	for _, g := range grants[first:] {
+		g.start, g.end = g.start-end, g.end-end
+		o.grants = append(o.grants, g)
+	}
+	return buf[:end], grants[:first]
+}
+
+// Committed sends the answers to changes up to the position.
+func (t Table) Committed(pos uint64) {
+	t.n.commits.advance(pos)
+	t.n.recordCommitted() // first, so that a client finds in the history what it was told
+	answered := toFlush{conns: t.n.commits.takeAwaiting()}
+	answered.flush()
+}
+
+// Abandon resets the connections whose answers still wait for the standbys: this node no
+// longer knows whether the changes will last.
+func (t Table) Abandon() {
+	committed := t.n.commits.position()
+	for _, c := range t.n.commits.takeAwaiting() {
+		o := &c.out
+		o.mu.Lock()
+		last := len(o.uncommitted) - 1
+		waits := last >= 0 && o.uncommitted[last].pos > committed
+		if waits {
+			o.discard()
+		}
+		o.mu.Unlock()
+		if waits {
+			c.cutOff("this node is no longer active, and the standbys did not confirm the answers")
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package node
+
+import (
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/core/admit"
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/history"
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// advanceAtOnce is how many leases and waits end under one hold of a shard's lock, so
+// that a million that end together don't delay requests.
+const advanceAtOnce = 256
+
+// shard is a part of the lock table with its lock and its timer.
+type shard struct {
+	n  *Node
+	mu sync.Mutex // guards all below
+
+	table            *locktable.Shard
+	admit            *admit.Shard // of table
+	admissionChanged signal       // the mode
+	active           []byte       // the address that clients are redirected to
+
+	log *replication.Log // of the changes; nil: they are not replicated
+	pos uint64           // in the log, of this shard's last change
+
+	toFlush *toFlush           // of the call under way
+	undo    []locktable.Effect // grants to sessions that have ended
+
+	timer *time.Timer
+	armed locktable.Time // when the timer fires; Never: it is not set
+
+	counts   counts
+	history  history.Recorder
+	refusals []uncommittedRefusal
+	bit      uint64 // of this shard in Node.unrecorded
+}
+
+// counts are the answers of a shard. They are guarded by its lock, so counting takes no
+// lock of its own.
+type counts struct {
+	renewals, cancels, redirects uint64
+	refused                      [maxCodes]uint64
+}
+
+// maxCodes is above every protocol.Code, CodeUnknown too.
+const maxCodes = 256
+
+// toFlush lists the connections with answers to flush.
+type toFlush struct {
+	conns   []*conn
+	logGrew *Node // the standbys have to be sent something first
+}
+
+func (t *toFlush) flush() {
+	t.kick()
+	// The list can grow meanwhile: undoing a grant answers the next waiter.
+	for i := 0; i < len(t.conns); i++ {
+		c := t.conns[i]
+		t.conns[i] = nil
+		c.out.flush(t)
+	}
+	t.conns = t.conns[:0]
+}
+
+// kick wakes the senders to the standbys. It comes before the answers, so that a standby
+// is likely to know what a client knows.
+func (t *toFlush) kick() {
+	if n := t.logGrew; n != nil {
+		t.logGrew = nil
+		n.cfg.Cluster.Kick()
+	}
+}
+
+func newShard(n *Node, index int) *shard {
+	sh := &shard{n: n, table: locktable.New(n.tableConfig), armed: locktable.Never, bit: 1 << index}
+	sh.admit = n.admit.NewShard(sh.table)
+	sh.history.Watch(sh.table, &n.history)
+	sh.timer = time.AfterFunc(time.Hour, sh.advance)
+	sh.timer.Stop()
+	return sh
+}
+
+// shardOf picks the shard of the keys with a hash. The seed keeps clients from
+// choosing keys that all belong to one shard.
+func (n *Node) shardOf(keyHash uint64) int {
+	return int((keyHash ^ n.seed) * 0x9E3779B97F4A7C15 >> 32 % shardCount)
+}
+
+func (n *Node) shardOfKey(key []byte) *shard { return n.shards[n.shardOf(locktable.HashKey(key))] }
+
+// now is monotonic: a jump of the wall clock moves no lease.
+func (n *Node) now() locktable.Time { return locktable.Time(time.Since(n.origin)) }
+
+// lock begins a call of the lock table, and unlock ends it. The caller flushes t
+// afterwards.
+func (sh *shard) lock(t *toFlush) {
+	sh.mu.Lock()
+	sh.toFlush = t
+}
+
+// unlock delivers what the call has caused and sets the timer.
+func (sh *shard) unlock() {
+	sh.settle()
+	for sh.admit.Due() != nil {
+		sh.admit.Resume(sh.n.now())
+		sh.settle()
+	}
+	sh.recordCommitted()
+	if next := sh.admit.Next(); next < sh.armed {
+		sh.armed = next
+		sh.timer.Reset(time.Duration(next - sh.n.now()))
+	}
+	sh.toFlush = nil
+	sh.mu.Unlock()
+}
+
+func (sh *shard) settle() {
+	sh.deliver()
+	sh.deliverSightings()
+	sh.admit.Publish()
+}
+
+// deliver appends the changes of the table to the log, and its effects to the buffers
+// of their connections. A grant to a connection that has ended is undone, which may
+// grant the key to the next waiter, and so on.
+func (sh *shard) deliver() {
+	for {
+		changes := sh.table.Changes()
+		if len(changes) > 0 && sh.log != nil {
+			sh.pos = sh.log.AppendChanges(changes)
+			sh.history.Logged(changes, sh.pos)
+			sh.toFlush.logGrew = sh.n
+		}
+		effects, at := sh.admit.Effects(), sh.table.Now()
+		if len(changes) == 0 && len(effects) > 0 {
+			sh.barrier()
+		}
+		for i := range effects {
+			e := &effects[i]
+			c := sh.n.slots.connOf(e.Session)
+			if (c == nil || !c.out.answer(sh, e, at)) && e.Kind == locktable.Granted && !e.Repeat {
+				sh.undo = append(sh.undo, *e)
+			}
+		}
+		last := len(sh.undo) - 1
+		if last < 0 {
+			return
+		}
+		e := sh.undo[last] // its key is still valid, as it is held
+		sh.undo = sh.undo[:last]
+		sh.table.Undo(sh.n.now(), e.Session, e.Key, e.Token, e.Place)
+	}
+}
+
+// answerPos is the position in the log that an answer with the code has to wait for in
+// sync mode: 0 for a refusal that says nothing about the table.
+func (sh *shard) answerPos(code protocol.Code) uint64 {
+	if tellsOfTable(code) {
+		return sh.pos
+	}
+	return 0
+}
+
+// tellsOfTable reports whether an answer with the code, 0 for none, says something about the table.
+func tellsOfTable(code protocol.Code) bool {
+	return code == 0 || code == protocol.CodeNotHeld || code == protocol.CodeSpent || code == protocol.CodeSuperseded
+}
+
+// advance is called by the timer. It ends the leases and waits that are due, and takes
+// turns with the other shards when there are many.
+func (sh *shard) advance() {
+	var t toFlush
+	for more := true; more; {
+		sh.n.advancing <- struct{}{}
+		sh.n.waitForLoop() // only now: the process may have been paused in the line above
+		sh.lock(&t)
+		sh.armed = locktable.Never
+		more = sh.admit.Advance(sh.n.now(), advanceAtOnce)
+		sh.unlock()
+		t.flush()
+		<-sh.n.advancing
+		if more {
+			runtime.Gosched() // let requests take the lock
+		}
+	}
+}
+
+// end answers waiting and later requests with `stopping`, unless they are redirected.
+func (sh *shard) end(t *toFlush) {
+	sh.lock(t)
+	if sh.admit.Mode != cluster.Redirect {
+		sh.changeMode(cluster.Ending)
+	}
+	sh.unlock()
+}
+
+// drop ends a session: its waiting requests leave the queues.
+func (sh *shard) drop(s locktable.Session, t *toFlush) {
+	sh.lock(t)
+	sh.admit.Drop(sh.n.now(), s)
+	sh.unlock()
+}
+
+// undoUnsent undoes a grant whose line did not reach the kernel.
+func (sh *shard) undoUnsent(s locktable.Session, g *pendingGrant, key []byte, t *toFlush) {
+	sh.lock(t)
+	sh.table.Undo(sh.n.now(), s, key, g.token, g.place)
+	sh.unlock()
+}

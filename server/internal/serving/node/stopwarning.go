@@ -1,0 +1,32 @@
+package node
+
+import (
+	"log/slog"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+)
+
+const (
+	hintForSingleNode = "these locks are lost: to keep locks across a restart, set --replication quorum, which also works with a single node"
+	// A standby that could not take over in time may still have some of the locks.
+	hintForCluster = "locks that no other node has are lost: restart one node at a time, and wait until it is ready; " +
+		"to keep locks when all nodes stop, run the whole cluster with --replication quorum"
+)
+
+// warnOfHeldLocks tells the operator of a node that has stopped serving how to avoid the loss of its locks.
+// The loop must still run, because only the loop knows whether another node has taken over.
+func (rt *Runtime) warnOfHeldLocks() {
+	cfg := rt.loop.Settings()
+	if cfg.Replication == "quorum" {
+		return
+	}
+	held := rt.node.Status().Held
+	if held == 0 || rt.Status().Role != cluster.Active.String() {
+		return
+	}
+	hint := hintForSingleNode
+	if len(cfg.PeerList) > 1 {
+		hint = hintForCluster
+	}
+	rt.node.cfg.Log.Warn("stopping while locks are held", slog.Int("held", held), slog.String("hint", hint))
+}

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/stile-lock/stile/server/internal/core/versions"
+	"github.com/stile-lock/stile/server/internal/settings/config"
+)
+
+// maxVersion is the highest cluster version that a node with these settings speaks.
+func maxVersion(cfg *config.Config) int {
+	return min(cmp.Or(cfg.MaxClusterVersion, versions.Newest), versions.Newest)
+}
+
+// CheckVersion returns ErrSettings if the settings don't allow the cluster version that the state
+// directory has.
+func CheckVersion(cfg *config.Config, stored int) error {
+	if maxVersion(cfg) < versions.Oldest {
+		return fmt.Errorf("%w: this release needs cluster version %d, and --max-cluster-version is %d: remove that setting on all nodes "+
+			"while they run the previous release, and upgrade when stile status shows that version", ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
+	}
+	if stored <= maxVersion(cfg) {
+		return nil
+	}
+	return fmt.Errorf("%w: state directory %s is at cluster version %d, which never falls, and --max-cluster-version is %d: remove that setting",
+		ErrSettings, cfg.StateDir, stored, cfg.MaxClusterVersion)
+}

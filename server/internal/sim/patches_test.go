@@ -1,0 +1,436 @@
+package sim
+
+// These mutants are patches of the node's source. TestSimulationNoticesPatches applies them.
+const (
+	// A node stays active after a handoff.
+	giverResumes mutant = "giver-resumes"
+	// A node that is stopping becomes active by a handoff.
+	stoppingSuccessor mutant = "stopping-successor"
+	// After a pause a node counts it as silence of the others.
+	wokenPromotes mutant = "woken-promotes"
+	// A merge ignores which grants clients have ended at the other node.
+	endedReturns mutant = "ended-returns"
+	// A node that has just started ignores incompatible peers.
+	incompatibleAreGone mutant = "incompatible-peers-are-gone"
+	// A standby that was dropped from the set never counts as in sync again.
+	droppedForGood mutant = "dropped-for-good"
+	// After the startup timeout, a cluster is founded without the nodes that can't be reached.
+	hastyFounding mutant = "hasty-founding"
+	// A node whose disk is full takes new locks.
+	diskFullIgnored mutant = "disk-full-ignored"
+	// The active node looks only at its own volume, or refuses new locks for that one too.
+	ownVolumeOnly    mutant = "own-volume-only"
+	ownVolumeRefuses mutant = "own-volume-refuses"
+	// A volume counts for the majority although its node stores nothing.
+	absentVolumeCounts mutant = "absent-volume-counts"
+	// A snapshot keeps its usual pace while changes fill the volumes.
+	snapshotNeverUrgent mutant = "snapshot-never-urgent"
+	// Removed files count neither as log nor as free space.
+	removedFilesIgnored mutant = "removed-files-ignored"
+	// New rows count as long as those of the last snapshot, or a snapshot shows long rows only at its end.
+	newRowsCountAsLong mutant = "new-rows-count-as-long"
+	openRowsIgnored    mutant = "open-rows-ignored"
+	// A node that is short of space hands its role to one that says the same of itself.
+	shortSuccessor mutant = "short-successor"
+	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
+	returningOverQuota mutant = "returning-waiter-over-quota"
+	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
+	// The owner is lost when a grant is undone, when the node steps down, or when a request on hold is served.
+	ownerLostAtUndo     mutant = "owner-lost-at-undo"
+	ownerLostAtStepDown mutant = "owner-lost-at-step-down"
+	ownerLostOnHold     mutant = "owner-lost-on-hold"
+	// A reload of the accounts changes the table during a handoff.
+	reloadDuringHandoff mutant = "reload-during-handoff"
+	// The history and the audit log get the end of a grant before it is committed.
+	historyBeforeCommit mutant = "history-before-commit"
+	// A node that may have been deposed does not mark what it records.
+	deposedUnmarked mutant = "deposed-unmarked"
+	// A client's exit ends its records too, or has no effect while no node serves.
+	exitEndsRecord mutant = "exit-ends-record"
+	exitForgotten  mutant = "exit-forgotten"
+	// The standbys don't learn of an untie.
+	untieNotReplicated mutant = "untie-not-replicated"
+	// A grant is renewed after a soft break, or beyond the max-hold of its account.
+	softBrokenIsRenewed mutant = "soft-broken-is-renewed"
+	maxHoldIgnored      mutant = "max-hold-ignored"
+	// A merge never has the old grants, or always has them.
+	partialOffer mutant = "partial-offer"
+	fullOffer    mutant = "full-offer"
+	// It has only the changed holders of a key.
+	holdersLeftOut mutant = "holders-left-out"
+	// The permits with the greatest tokens stay, whichever side has them.
+	greatestPermitsStay mutant = "greatest-permits-stay"
+	// A restarted node never learns that its table has the old grants.
+	descentNotShared mutant = "descent-not-shared"
+	// An offer has the changes since all nodes had the same table, or all grants if there was no such table.
+	offerSinceCommon mutant = "offer-since-common"
+	offerNeedsCommon mutant = "offer-needs-common"
+	// A peer that has restarted counts as having the table as soon as it is seen.
+	emptyPeerHasTable mutant = "empty-peer-has-table"
+	// The position of a diverged table counts for all its changes.
+	divergedIsShared mutant = "diverged-is-shared"
+	// What a peer had before its restart still counts.
+	restartKeepsProgress mutant = "restart-keeps-progress"
+	// What a peer had of the table before a snapshot replaced it still counts.
+	snapshotKeepsProgress mutant = "snapshot-keeps-progress"
+	// An active node replaces the table of a standby that has other changes.
+	standbyNotMerged mutant = "standby-not-merged"
+	// A node serves once before it merges the table of such a standby.
+	servesBeforeMerge mutant = "serves-before-merge"
+	// A candidate gives up a donor that could take over.
+	donorGivenUp mutant = "donor-given-up"
+	// Each pause gives every peer a new failure timeout.
+	silenceForgotten mutant = "silence-forgotten"
+	// A standby adds its time without a link to the active node to all leases, or to those that it has missed.
+	absenceExtends mutant = "absence-extends"
+	staleTail      mutant = "stale-tail"
+	// A node that keeps stalling gets the role back each time.
+	failbackUndamped mutant = "failback-undamped"
+	// A node that loses packets takes over each time.
+	takeoverUndamped mutant = "takeover-undamped"
+	// A node continues a snapshot whose rows were in files that it has lost, before or after it took over.
+	continuesLostRows mutant = "continues-lost-rows"
+	awaitsLostRows    mutant = "awaits-lost-rows"
+	// It takes all rows of a grant for one row, or the rows of all waiters.
+	rowKindIgnored   mutant = "row-kind-ignored"
+	waitersAreOneRow mutant = "waiters-are-one-row"
+	// The commit of a new cluster version, or of new members, is stored as late as any other.
+	versionNotSynced mutant = "version-not-synced"
+	membersNotSynced mutant = "members-not-synced"
+	// A commit index cancels the sync of an entry that waits for the disk.
+	commitCancelsSync mutant = "commit-cancels-sync"
+)
+
+// A patch plants a bug in the node.
+type patch struct {
+	mode  string // that has the rule; empty if all have it
+	edits []edit
+}
+
+// An edit replaces text that must stand exactly once in a file of this module. All patches go into one
+// build, so the new text must behave like the old unless mutated is true.
+type edit struct{ file, old, new string }
+
+// scriptedFor names the test that notices a patch, where random runs would need hundreds of seeds.
+var scriptedFor = map[mutant]string{
+	servesBeforeMerge: "TestStandbyOfTheLoser",
+	holdersLeftOut:    "TestDeadPermitEvictsNobody",
+	fullOffer:         "TestOldCopiesChangeNothing",
+	descentNotShared:  "TestOldTableBringsNothingBack",
+	donorGivenUp:      "TestSlowDonorTakesOver",
+	failbackUndamped:  "TestFirstNodeKeepsStalling",
+	takeoverUndamped:  "TestNeedlessTakeovers",
+
+	offerSinceCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
+	offerNeedsCommon:      "TestOfferHasOnlyWhatItsReceiverMissed",
+	emptyPeerHasTable:     "TestReceiverThatWasSeenEmptyGetsAllGrants",
+	divergedIsShared:      "TestDivergedStandbyOffersItsChanges",
+	restartKeepsProgress:  "TestRestartedReceiverGetsAllThatItLacks",
+	snapshotKeepsProgress: "TestOfferHasAReleaseFromASnapshot",
+
+	ownVolumeRefuses:    "TestActiveNodeWithAFullDiskRefusesNothing",
+	snapshotNeverUrgent: "TestBurstsOfRenewals",
+	absentVolumeCounts:  "TestVolumeThatStoresNothingDoesNotCount",
+	removedFilesIgnored: "TestSnapshotsLeaveTheRoleAlone",
+	newRowsCountAsLong:  "TestShortRowsAfterLongOnes",
+	openRowsIgnored:     "TestSnapshotUnderWayShowsLongRows",
+	shortSuccessor:      "TestRoleStaysWhenAllVolumesAreShort",
+
+	versionNotSynced:  "TestClusterVersionIsStoredAtOnce",
+	membersNotSynced:  "TestMembersAreStoredAtOnce",
+	commitCancelsSync: "TestCommitIndexCancelsNoSync",
+
+	continuesLostRows: "TestSnapshotWithRowsInLostFiles",
+	awaitsLostRows:    "TestSnapshotWithRowsInLostFiles",
+	rowKindIgnored:    "TestContinuedSnapshotIsWhole",
+}
+
+var patches = map[mutant]patch{
+	partialOffer: {"priority", []edit{
+		{"core/cluster/common.go",
+			`return !hasOldGrants || p.reached != live`,
+			`return (!hasOldGrants || p.reached != live) && !mutated`},
+	}},
+	fullOffer: {"priority", []edit{
+		{"core/cluster/offer.go",
+			`m.needsAllGrants(g.with)`,
+			`m.needsAllGrants(g.with) || mutated`},
+	}},
+	holdersLeftOut: {"priority", []edit{
+		{"core/locktable/snapshot.go",
+			`if g.share == 0 ||`,
+			`if mutated || g.share == 0 ||`},
+	}},
+	greatestPermitsStay: {"priority", []edit{
+		{"core/locktable/mergeshares.go",
+			`return tokens[c.Token] || nonces[c.Nonce]`,
+			`return (tokens[c.Token] || nonces[c.Nonce]) && !mutated`},
+	}},
+	descentNotShared: {"priority", []edit{
+		{"core/cluster/common.go",
+			`&& sameTable {`,
+			`&& sameTable && !mutated {`},
+	}},
+	offerSinceCommon: {"priority", []edit{
+		{"core/cluster/shared.go",
+			`if all {`,
+			`if all || mutated {`},
+	}},
+	offerNeedsCommon: {"priority", []edit{
+		{"core/cluster/common.go",
+			`p.hadTable = true`,
+			`p.hadTable = !mutated`},
+	}},
+	emptyPeerHasTable: {"priority", []edit{
+		{"core/cluster/shared.go",
+			`p.next != (replication.Position{})`,
+			`(mutated || p.next != (replication.Position{}))`},
+	}},
+	divergedIsShared: {"priority", []edit{
+		{"core/cluster/shared.go",
+			`if r.diverged {`,
+			`if r.diverged && !mutated {`},
+	}},
+	restartKeepsProgress: {"priority", []edit{
+		{"core/cluster/failure.go",
+			`m.actions.ForgetSharedWith(p.id)`,
+			`if !mutated { m.actions.ForgetSharedWith(p.id) }`},
+	}},
+	snapshotKeepsProgress: {"priority", []edit{
+		{"core/cluster/replica.go",
+			`s.forgetSharedExcept(s.from)`,
+			`if !mutated { s.forgetSharedExcept(s.from) }`},
+	}},
+	standbyNotMerged: {"priority", []edit{
+		{"core/cluster/included.go",
+			`return !m.included.has(at)`,
+			`return !m.included.has(at) && !mutated`},
+	}},
+	servesBeforeMerge: {"sync", []edit{
+		{"core/cluster/election.go",
+			`m.resolveSplitBrain()`,
+			`if !mutated { m.resolveSplitBrain() }`},
+	}},
+	donorGivenUp: {"priority", []edit{
+		{"core/cluster/election.go",
+			`!m.canTakeOver(m.byID[f.peer])`,
+			`(mutated || !m.canTakeOver(m.byID[f.peer]))`},
+	}},
+	silenceForgotten: {"priority", []edit{
+		{"core/cluster/pause.go",
+			`p.nextDial, p.refused = m.now, false`,
+			`if mutated { p.silentSince = m.now }; p.nextDial, p.refused = m.now, false`},
+	}},
+	absenceExtends: {"priority", []edit{
+		{"core/cluster/heartbeat.go",
+			`else if m.seesOther(s) {`,
+			`else if m.seesOther(s) && !mutated {`},
+		{"core/cluster/takeover.go",
+			`return min(m.now-m.election.lastActive,`,
+			`if mutated { return m.now - m.election.lastActive }; return min(m.now-m.election.lastActive,`},
+	}},
+	staleTail: {"priority", []edit{
+		{"core/cluster/election.go",
+			`|| longAbsent {`,
+			`|| longAbsent && !mutated {`},
+	}},
+	failbackUndamped: {"", []edit{
+		{"core/contract/backoff.go",
+			`if cutShort && failed {`,
+			`if cutShort && failed && !mutated {`},
+	}},
+	takeoverUndamped: {"priority", []edit{
+		{"core/cluster/takeover.go",
+			`if failures < 2 || !m.alone() {`,
+			`if failures < 2 || !m.alone() || mutated {`},
+	}},
+	giverResumes: {"priority", []edit{
+		{"core/cluster/handoff.go",
+			`m.stepDown(slog.LevelInfo, at, h.why,`,
+			`if mutated { m.handoffs.current = nil; return }; m.stepDown(slog.LevelInfo, at, h.why,`},
+	}},
+	stoppingSuccessor: {"priority", []edit{
+		{"core/cluster/eligibility.go",
+			`case p.state.Stopping:`,
+			`case p.state.Stopping && !mutated:`},
+		{"core/cluster/handoff.go",
+			`case p.state.Stopping:`,
+			`case p.state.Stopping && !mutated:`},
+		{"core/cluster/handoff.go",
+			`m.stop.begun || m.epochs.cannotPersist`,
+			`m.stop.begun && !mutated || m.epochs.cannotPersist`},
+		{"core/cluster/handoff.go",
+			`s.epoch.N == 0 || m.role != Standby || m.stop.begun`,
+			`s.epoch.N == 0 || m.role != Standby || m.stop.begun && !mutated`},
+	}},
+	wokenPromotes: {"priority", []edit{
+		{"core/cluster/pause.go",
+			`m.discountPause(p, gap)`,
+			`if !mutated { m.discountPause(p, gap) }`},
+	}},
+	endedReturns: {"priority", []edit{
+		{"core/cluster/merge.go",
+			`if rec.Change.Kind == locktable.WaiterQueued {`,
+			`if rec.Change.Kind == locktable.FinishedEarlier && mutated { continue }; if rec.Change.Kind == locktable.WaiterQueued {`},
+	}},
+	incompatibleAreGone: {"priority", []edit{
+		{"core/cluster/failure.go",
+			`m.now-p.incompatible <= 2*m.cfg.FailureTimeout`,
+			`m.now-p.incompatible <= 2*m.cfg.FailureTimeout && !mutated`},
+	}},
+	droppedForGood: {"sync", []edit{
+		{"core/cluster/insync.go",
+			`case !in && ok && keepUp&bit(p.id) != 0:`,
+			`case !in && ok && keepUp&bit(p.id) != 0 && !mutated:`},
+	}},
+	hastyFounding: {"quorum", []edit{
+		{"core/quorum/founding.go",
+			`if !m.live(p) || !p.said.Empty`,
+			`if mutated && !m.live(p) && m.now-m.startedAt >= m.cfg.StartupTimeout { continue }; if !m.live(p) || !p.said.Empty`},
+	}},
+	versionNotSynced: {"quorum", []edit{
+		{"core/quorum/version.go",
+			`m.disk.flush()`,
+			`if !mutated { m.disk.flush() }`},
+	}},
+	membersNotSynced: {"quorum", []edit{
+		{"core/quorum/membership.go",
+			`m.disk.flush()`,
+			`if !mutated { m.disk.flush() }`},
+	}},
+	commitCancelsSync: {"quorum", []edit{
+		{"core/quorum/storage.go",
+			`d.due || raft.MustSync(`,
+			`d.due && !mutated || raft.MustSync(`},
+	}},
+	continuesLostRows: {"quorum", []edit{
+		{"core/quorum/snapshot.go",
+			`t.open && !m.awaitsSnapshot()`,
+			`t.open && (!m.awaitsSnapshot() || mutated)`},
+	}},
+	awaitsLostRows: {"quorum", []edit{
+		{"core/quorum/snapshot.go",
+			`if s == nil || earlierRowsLost {`,
+			`if s == nil || earlierRowsLost && !mutated {`},
+	}},
+	rowKindIgnored: {"quorum", []edit{
+		{"core/quorum/snapshot.go",
+			`f(row{rec.Change.Kind, rec.Change.Subject()},`,
+			`kind := rec.Change.Kind; if mutated { kind = 0 }; f(row{kind, rec.Change.Subject()},`},
+	}},
+	waitersAreOneRow: {"quorum", []edit{
+		{"core/locktable/change.go",
+			`return encodeFingerprint(fingerprintOf(c.Key, &c.Nonce))`,
+			`if mutated { return [16]byte{} }; return encodeFingerprint(fingerprintOf(c.Key, &c.Nonce))`},
+	}},
+	diskFullIgnored: {"", []edit{
+		{"core/admit/limits.go",
+			`|| n.DiskFull.Load()`,
+			`|| n.DiskFull.Load() && !mutated`},
+	}},
+	ownVolumeOnly: {"quorum", []edit{
+		{"core/quorum/diskspace.go",
+			`if m.majorityWith(ownPasses, storesAndPasses) {`,
+			`if m.majorityWith(ownPasses, storesAndPasses) || ownPasses && mutated {`},
+	}},
+	ownVolumeRefuses: {"quorum", []edit{
+		{"core/quorum/diskspace.go",
+			`ownPasses := passes(m.space.volume)`,
+			`ownPasses := passes(m.space.volume); if mutated && !ownPasses { return true }`},
+	}},
+	snapshotNeverUrgent: {"quorum", []edit{
+		{"core/quorum/snapshot.go",
+			`&& m.snapshotIsUrgent() {`,
+			`&& m.snapshotIsUrgent() && !mutated {`},
+	}},
+	absentVolumeCounts: {"quorum", []edit{
+		{"core/quorum/diskspace.go",
+			`m.stores(p) && passes(`,
+			`(m.stores(p) || mutated) && passes(`},
+	}},
+	removedFilesIgnored: {"quorum", []edit{
+		{"storage/raftlog/removedfiles.go",
+			`case log < r.log:`,
+			`case log < r.log && !mutated:`},
+	}},
+	newRowsCountAsLong: {"quorum", []edit{
+		{"core/quorum/tablesize.go",
+			`shown := min(rows, c.rows)`,
+			`shown := min(rows, c.rows); if mutated { shown = rows }`},
+	}},
+	openRowsIgnored: {"quorum", []edit{
+		{"core/quorum/tablesize.go",
+			`if t.openRows.bytes > t.lastRows.bytes {`,
+			`if t.openRows.bytes > t.lastRows.bytes && !mutated {`},
+	}},
+	shortSuccessor: {"quorum", []edit{
+		{"core/quorum/failback.go",
+			`case m.saysShort(p):`,
+			`case m.saysShort(p) && !mutated:`},
+	}},
+	returningOverQuota: {"", []edit{
+		{"core/admit/request.go",
+			`deferred := s.Table.AcquireOrDefer(`,
+			`if mutated && unless.Wait == protocol.CodeOverQuota { return s.answer(now, r, plain, locktable.Refused, unless.Wait) }; deferred := s.Table.AcquireOrDefer(`},
+	}},
+	returningAtMaxHeld: {"", []edit{
+		{"core/admit/request.go",
+			`deferred := s.Table.AcquireOrDefer(`,
+			`if mutated && s.node.AtMaxHeld() { return s.answer(now, r, plain, locktable.Refused, unless.Grant) }; deferred := s.Table.AcquireOrDefer(`},
+	}},
+	ownerLostAtUndo: {"", []edit{
+		{"core/locktable/release.go",
+			`t := s.termsOfGrant(g)`,
+			`t := s.termsOfGrant(g); if mutated { t.owner = nil }`},
+	}},
+	ownerLostAtStepDown: {"", []edit{
+		{"core/locktable/standby.go",
+			`s.addReplica(r.lock, r.place, s.termsOfRequest(r), id)`,
+			`t := s.termsOfRequest(r); if mutated { t.owner = nil }; s.addReplica(r.lock, r.place, t, id)`},
+	}},
+	ownerLostOnHold: {"priority", []edit{
+		{"core/locktable/standby.go",
+			`s.acquire(lock, &a, s.nameOf(&a), s.termsOfRequest(r),`,
+			`t := s.termsOfRequest(r); if mutated { t.owner = nil }; s.acquire(lock, &a, s.nameOf(&a), t,`},
+	}},
+	reloadDuringHandoff: {"", []edit{
+		{"core/admit/account.go",
+			`if s.Mode != contract.Freeze {`,
+			`if s.Mode != contract.Freeze || mutated {`},
+	}},
+	historyBeforeCommit: {"quorum", []edit{
+		{"core/history/recorder.go",
+			`case !r.shard.Standby():`,
+			`case !r.shard.Standby() && !mutated:`},
+	}},
+	deposedUnmarked: {"priority", []edit{
+		{"core/history/recorder.go",
+			`u.Uncertain = merges || r.cfg.uncertain(e)`,
+			`u.Uncertain = (merges || r.cfg.uncertain(e)) && !mutated`},
+	}},
+	exitEndsRecord: {"quorum", []edit{
+		{"core/locktable/lifeline.go",
+			`case g != nil && !g.record &&`,
+			`case g != nil && (!g.record || mutated) &&`},
+	}},
+	exitForgotten: {"", []edit{
+		{"core/admit/lifeline.go",
+			`now-e.At < locktable.Time(RememberExits)`,
+			`now-e.At < locktable.Time(RememberExits) && !mutated`},
+	}},
+	untieNotReplicated: {"priority", []edit{
+		{"core/locktable/lifeline.go",
+			`if s.untie(s.idOf(g)) {`,
+			`if s.untie(s.idOf(g)) && !mutated {`},
+	}},
+	softBrokenIsRenewed: {"", []edit{
+		{"core/locktable/lease.go",
+			`g.record || g.softBroken`,
+			`g.record || g.softBroken && !mutated`},
+	}},
+	maxHoldIgnored: {"", []edit{
+		{"core/locktable/lease.go",
+			`if k.MaxHold > 0 {`,
+			`if k.MaxHold > 0 && !mutated {`},
+	}},
+}

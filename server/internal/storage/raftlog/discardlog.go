@@ -1,0 +1,113 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/system/disk"
+)
+
+// discarded begins the names of the directories that Discard moves a log to.
+const discarded = "discarded-"
+
+// Discard moves the log of a stopped node into a new directory, and returns that directory.
+func Discard(stateDir string) (kept string, err error) {
+	err = checkVolume(stateDir)
+	if err != nil {
+		return "", err
+	}
+	for _, at := range locations {
+		aside, err := setAside(filepath.Join(stateDir, at.dir), at.suffix)
+		if err != nil {
+			return "", err
+		}
+		if aside != "" {
+			kept = aside
+		}
+	}
+	err = os.RemoveAll(filepath.Join(stateDir, oldDir, signpost))
+	if err != nil {
+		return "", err
+	}
+	for _, dir := range []string{oldDir, newDir} {
+		err = markDiscarded(filepath.Join(stateDir, dir))
+		if err != nil {
+			return "", err
+		}
+	}
+	// The mark goes last: until then no node starts with what is left.
+	err = errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
+	if err == nil {
+		// For a first start by an older release. On a full disk, the discard has still succeeded.
+		_ = expectNewLog(stateDir)
+	}
+	return kept, err
+}
+
+// setAside moves the segments with the suffix into a new directory below dir, and returns that, or "" if there are
+// none. dir itself stays, because it may be a mount point.
+func setAside(dir, suffix string) (aside string, err error) {
+	pattern := strings.TrimSuffix(wal.Pattern, oldSuffix) + suffix
+	names, _ := fs.Glob(os.DirFS(dir), pattern) // only a malformed pattern is an error
+	names = slices.DeleteFunc(names, func(name string) bool { return name == signpost })
+	if len(names) == 0 {
+		return "", nil
+	}
+	aside, err = makeAside(dir)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range names {
+		err = os.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
+		if err != nil {
+			return "", err
+		}
+	}
+	return aside, disk.SyncDir(dir)
+}
+
+// makeAside creates a directory for a discarded log below dir.
+func makeAside(dir string) (string, error) {
+	aside := filepath.Join(dir, fmt.Sprint(discarded, rand.Uint64()))
+	return aside, disk.MakeSubdir(aside)
+}
+
+// markDiscarded keeps a directory of the log from being empty (see Existed). It syncs the directory,
+// or a power cut could bring back the signpost.
+func markDiscarded(dir string) error {
+	entries, unreadable := os.ReadDir(dir)
+	if unreadable != nil {
+		return nil // it is missing, or somebody else's
+	}
+	if len(entries) == 0 {
+		_, err := makeAside(dir)
+		if err != nil {
+			return err
+		}
+	}
+	return disk.SyncDir(dir)
+}
+
+// dropStaleMark removes the mark of a log that release aa8c2a8 has discarded since: it knows no marks.
+func (f *files) dropStaleMark() error {
+	mark, err := os.Stat(f.path(wal.MarkName))
+	if err != nil || len(f.paths) > 0 && f.suffix != oldSuffix {
+		return nil
+	}
+	entries, _ := os.ReadDir(filepath.Join(f.stateDir, oldDir)) // an error says that there are none
+	for _, e := range entries {
+		info, err := e.Info()
+		discardedSince := err == nil && strings.HasPrefix(e.Name(), discarded) && info.ModTime().After(mark.ModTime())
+		if discardedSince {
+			return os.Remove(f.path(wal.MarkName))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,221 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/system/disk"
+)
+
+// locations are those of segments, the oldest first.
+var locations = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, newSuffix}, {newDir, newSuffix}}
+
+// files is the wal.RandomFS of a state directory. It gives each segment the name that package wal
+// expects, wherever the file is.
+type files struct {
+	stateDir string
+	paths    map[string]string // of the segments, by their names
+	copies   []string          // the paths of files on the log's volume that equal a segment in log
+	// Where the next segment goes.
+	dir, suffix string
+
+	mark *os.File // open for writing, or nil
+}
+
+// findFiles looks for the segments in a state directory. After an interrupted move they are in two locations.
+func findFiles(stateDir string) (*files, error) {
+	f := &files{stateDir: stateDir, paths: map[string]string{}, dir: home(stateDir), suffix: newSuffix}
+	for _, at := range locations {
+		err := f.addSegments(filepath.Join(stateDir, at.dir), at.suffix)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+// addSegments adds those of one location. If it has any, the next segment goes there too.
+func (f *files) addSegments(dir, suffix string) error {
+	entries, err := os.ReadDir(dir)
+	absent := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	if err != nil && !absent {
+		return err
+	}
+	for _, e := range entries {
+		number, hasSuffix := strings.CutSuffix(e.Name(), suffix)
+		name := number + oldSuffix
+		matches, _ := filepath.Match(wal.Pattern, name)
+		if !hasSuffix || !matches || e.IsDir() {
+			continue
+		}
+		path := filepath.Join(dir, e.Name())
+		if other := f.paths[name]; other != "" {
+			err = f.addCopy(other, path)
+			if err != nil {
+				return err
+			}
+			continue
+		}
+		f.paths[name] = path
+		f.dir, f.suffix = dir, suffix
+	}
+	return nil
+}
+
+// addCopy takes a second file of a segment. Only an interrupted copyToVolume excuses that.
+func (f *files) addCopy(original, path string) error {
+	same, err := haveSameContent(original, path)
+	if err != nil {
+		return err
+	}
+	if !same || !hasVolume(f.stateDir) {
+		return fmt.Errorf("there are two logs, as an older release has begun one of its own: %s and %s; "+
+			"move the files of the one whose locks are outdated out of the state directory", original, path)
+	}
+	f.copies = append(f.copies, path)
+	return nil
+}
+
+func (f *files) path(name string) string {
+	if name == wal.MarkName {
+		return filepath.Join(f.stateDir, name) // so it outlasts the log's directory
+	}
+	if path := f.paths[name]; path != "" {
+		return path
+	}
+	return filepath.Join(f.dir, strings.TrimSuffix(name, oldSuffix)+f.suffix)
+}
+
+func (f *files) List() (names []string, err error) {
+	for name := range f.paths {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func (f *files) Read(name string) ([]byte, error) { return os.ReadFile(f.path(name)) }
+
+func (f *files) ReadAt(name string, b []byte, offset int64) (int, error) {
+	path := f.path(name)
+	return wal.Dir(filepath.Dir(path)).ReadAt(filepath.Base(path), b, offset)
+}
+
+func (f *files) Open(name string, size int64) (wal.File, error) {
+	dir, file, err := f.locate(name)
+	if err != nil {
+		return nil, err
+	}
+	return dir.Open(file, size)
+}
+
+func (f *files) OpenRandom(name string, size int64) (wal.RandomFile, error) {
+	dir, file, err := f.locate(name)
+	if err != nil {
+		return nil, err
+	}
+	return dir.OpenRandom(file, size)
+}
+
+// locate returns where a segment is, or is about to be.
+func (f *files) locate(name string) (dir wal.Dir, file string, err error) {
+	path := f.path(name)
+	if err := makeDir(filepath.Dir(path)); err != nil {
+		return "", "", err
+	}
+	f.paths[name] = path
+	return wal.Dir(filepath.Dir(path)), filepath.Base(path), nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// makeDir creates a directory durably, unless it exists.
+func makeDir(dir string) error {
+	if exists(dir) {
+		return nil
+	}
+	return errors.Join(disk.MakeSubdir(dir), disk.SyncDir(filepath.Dir(dir)))
+}
+
+// Remove succeeds if the file is gone already.
+func (f *files) Remove(name string) error {
+	path := f.path(name)
+	delete(f.paths, name)
+	if err := wal.Dir(filepath.Dir(path)).Remove(filepath.Base(path)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (f *files) Sync() error { return disk.SyncDir(f.dir) }
+
+// WriteAt leaves the mark open, as each commit writes it.
+func (f *files) WriteAt(name string, data []byte, offset int64) (err error) {
+	file := f.mark
+	if name != wal.MarkName || file == nil {
+		file, err = os.OpenFile(f.path(name), os.O_WRONLY, 0) // one system call, as a commit may be waiting
+		if errors.Is(err, fs.ErrNotExist) {
+			file, err = disk.Create(f.path(name), os.O_WRONLY, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err = file.WriteAt(data, offset)
+	if name == wal.MarkName {
+		f.mark = file
+		return err
+	}
+	return errors.Join(err, file.Close())
+}
+
+// closeMark has the next write open the mark by its name, which creates it again if it was removed.
+func (f *files) closeMark() error {
+	mark := f.mark
+	if mark == nil {
+		return nil
+	}
+	f.mark = nil
+	return mark.Close()
+}
+
+func (f *files) SyncFile(name string) error {
+	return errors.Join(f.closeMark(), syncFile(f.path(name)), disk.SyncDir(filepath.Dir(f.path(name))))
+}
+
+func syncFile(path string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(disk.SyncData(file), file.Close())
+}
+
+func (f *files) Size(name string) (int64, error) {
+	info, err := os.Stat(f.path(name))
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// preallocated returns how many bytes the segments take beyond their sizes.
+func (f *files) preallocated() (bytes int64) {
+	for _, path := range f.paths {
+		info, err := os.Stat(path)
+		if err == nil { // wal.Log.Check reports a lost file
+			bytes += disk.Preallocated(info)
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,165 @@
+package raftlog
+
+import (
+	"cmp"
+	"iter"
+	"log/slog"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/histogram"
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/system/access"
+	"github.com/stile-lock/stile/server/internal/system/disk"
+)
+
+// checkEvery is how often the files and the free space are checked, and the mark is synced.
+const checkEvery = time.Second
+
+// An Observer learns from the goroutine of a [Writer] what has happened on the disk.
+type Observer interface {
+	// Written follows each Append, Compact and Rewrite, when all is synced.
+	Written()
+	// ReadEnded follows each Read.
+	ReadEnded()
+	// FilesLost asks for a Rewrite.
+	FilesLost()
+	// Measured tells how much disk space the log has.
+	Measured(Space)
+	// Failed asks for the end of the process. The writer does nothing more.
+	Failed(reason string)
+}
+
+// Writer does the writes and reads of a log, one after the other, and watches its files. Its methods only queue the
+// work, and any goroutine may call them. They don't block if each write and each read is asked for after the Observer
+// has learnt of the one before.
+type Writer struct {
+	wal      *wal.Log
+	files    *files
+	observer Observer
+	logger   *slog.Logger
+
+	writes, reads chan func() error
+
+	took   histogram.Shared
+	space  spaceWatch
+	repair repair
+}
+
+// NewWriter returns the writer of the log, which does nothing before Run.
+func (l *Log) NewWriter(observer Observer, logger *slog.Logger) *Writer {
+	w := &Writer{
+		wal: l.wal, files: l.files, observer: observer, logger: logger,
+		writes: make(chan func() error, 1), reads: make(chan func() error, 1),
+	}
+	w.space.ofVolume, w.space.began = disk.Space, time.Now()
+	return w
+}
+
+// Append appends a batch whose last entry has the index.
+func (w *Writer) Append(index uint64, batch []byte) {
+	w.writes <- func() error { return w.wal.Append(index, batch) }
+}
+
+// Compact begins a new file with the head, and removes the files that have only entries up to the index.
+func (w *Writer) Compact(index uint64, head []byte) {
+	w.writes <- func() error { return w.wal.Compact(index, head) }
+}
+
+// Rewrite replaces the whole log.
+func (w *Writer) Rewrite(batches iter.Seq2[uint64, []byte]) {
+	w.writes <- func() error {
+		defer w.repair.end()
+		return w.wal.Replace(batches)
+	}
+}
+
+// Read passes the batches from the index on to take, until that returns false.
+func (w *Writer) Read(index uint64, take func([]byte) bool) {
+	w.reads <- func() error { return w.wal.From(index, take) }
+}
+
+// Run works until quit is closed, and then closes the log. It gives up after a failed write: nobody knows what is on
+// the disk then, and a second try may succeed without having written anything.
+func (w *Writer) Run(quit <-chan struct{}) {
+	go w.syncMark(quit)
+	check := time.NewTicker(checkEvery)
+	defer check.Stop()
+	w.measure()
+	var err error
+	for err == nil {
+		select {
+		case write := <-w.writes:
+			err = w.write(write)
+		case read := <-w.reads:
+			w.noticeLoss(read())
+			w.observer.ReadEnded()
+		case <-check.C:
+			err = w.check()
+		case <-quit:
+			err = w.wal.Close()
+			if err != nil {
+				w.logger.Error("the log can't be closed", slog.Any("error", err))
+			}
+			return
+		}
+	}
+	remedy := cmp.Or(access.StateDirAdvice(err, w.files.stateDir), "check the disk of that file, and its free space")
+	w.observer.Failed("the log can't be written: " + err.Error() + "; " + remedy)
+	_ = w.wal.Close() // the first error counts
+}
+
+func (w *Writer) write(write func() error) error {
+	began := time.Now()
+	err := write()
+	if err != nil {
+		return err
+	}
+	w.took.Observe(time.Since(began))
+	runtime.Gosched() // so that the next write has the requests that have arrived already
+	w.observer.Written()
+	if w.space.isOutdated(w.wal.Size()) {
+		w.measure()
+	}
+	return nil
+}
+
+// check notices lost files, and measures the free space.
+func (w *Writer) check() error {
+	err := w.files.closeMark()
+	if err != nil {
+		return err
+	}
+	err = w.wal.Check()
+	if w.awaitsRewrite() || w.noticeLoss(err) {
+		err = nil
+	}
+	if err == nil {
+		w.measure()
+	}
+	return err
+}
+
+// syncMark bounds how far the mark is behind after a loss of power. Beside the writes it does not delay them.
+func (w *Writer) syncMark(quit <-chan struct{}) {
+	tick := time.NewTicker(checkEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			_ = syncFile(filepath.Join(w.files.stateDir, wal.MarkName)) // an older mark is true too, and writes notice a failing disk
+		case <-quit:
+			return
+		}
+	}
+}
+
+// AddWritesTo adds how long each write took, with its sync.
+func (w *Writer) AddWritesTo(counts *histogram.Counts) { w.took.AddTo(counts) }
+
+// Problems returns what operators should know of the disk. full says that the disk has no room for new
+// locks, and fill how much the log has of what the disk is enough for.
+func (w *Writer) Problems(full bool, fill float64) []string {
+	return append(w.repair.problems(), w.Space().problems(w.files.dir, full, fill)...)
+}

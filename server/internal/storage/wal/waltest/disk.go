@@ -1,0 +1,189 @@
+// Package waltest has a disk for tests. It loses what was not synced.
+package waltest
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+)
+
+// Disk is a wal.RandomFS in memory.
+type Disk struct {
+	files  map[string]*file // as a process sees them
+	stable map[string]*file // the synced directory
+
+	// Fail, if not nil, is called by every write and sync. If it returns an error, that is the
+	// result: the data may be on the disk or not.
+	Fail func() error
+	// Forget turns every sync into one that does nothing.
+	Forget bool
+}
+
+type file struct {
+	d      *Disk
+	data   []byte
+	synced int // how much of data is durable
+
+	before []byte // the durable data, if WriteAt has changed it since
+
+	overwritten []overwrite // by a wal.RandomFile since the last sync
+}
+
+// New returns an empty disk.
+func New() *Disk { return &Disk{files: map[string]*file{}, stable: map[string]*file{}} }
+
+func (d *Disk) fail() error {
+	if d.Fail == nil {
+		return nil
+	}
+	return d.Fail()
+}
+
+// Files returns the content of all files. Changing it changes the files.
+func (d *Disk) Files() map[string][]byte {
+	all := map[string][]byte{}
+	for name, f := range d.files {
+		all[name] = f.data
+	}
+	return all
+}
+
+// Clone returns a copy of the disk, as a backup has it.
+func (d *Disk) Clone() *Disk {
+	c := New()
+	for name, f := range d.files {
+		c.Put(name, f.data)
+	}
+	return c
+}
+
+// Put writes a file durably.
+func (d *Disk) Put(name string, data []byte) {
+	f := &file{d: d, data: slices.Clone(data), synced: len(data)}
+	d.files[name], d.stable[name] = f, f
+}
+
+// Crash is a loss of power. Of the data that was not synced a part has reached the disk: a
+// beginning, which may be followed by zeros or garbage. So have some changes of the directory.
+func (d *Disk) Crash(rng *rand.Rand) {
+	for _, name := range slices.Sorted(maps.Keys(d.files)) {
+		if d.stable[name] == nil && rng.IntN(2) == 0 {
+			d.stable[name] = d.files[name]
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.stable)) {
+		f := d.stable[name]
+		if d.files[name] == nil && rng.IntN(2) == 0 {
+			delete(d.stable, name) // its removal has reached the disk
+			continue
+		}
+		f.tear(rng)
+		if f.before != nil && rng.IntN(2) == 0 {
+			f.data = f.before
+			f.synced = min(f.synced, len(f.data))
+		}
+		f.before = nil
+		if lost := f.data[f.synced:]; len(lost) > 0 {
+			kept := rng.IntN(len(lost) + 1)
+			tail := make([]byte, rng.IntN(len(lost)-kept+1))
+			if rng.IntN(2) == 0 {
+				for i := range tail {
+					tail[i] = byte(rng.Uint32())
+				}
+			}
+			f.data = slices.Concat(f.data[:f.synced], lost[:kept], tail)
+		}
+		f.synced = len(f.data)
+	}
+	d.files = maps.Clone(d.stable)
+}
+
+// List implements wal.FS.
+func (d *Disk) List() ([]string, error) { return slices.Sorted(maps.Keys(d.files)), nil }
+
+// Read implements wal.FS.
+func (d *Disk) Read(name string) ([]byte, error) {
+	if f := d.files[name]; f != nil {
+		return slices.Clone(f.data), nil
+	}
+	return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+}
+
+// Open implements wal.FS.
+func (d *Disk) Open(name string, size int64) (wal.File, error) {
+	if d.files[name] == nil {
+		d.files[name] = &file{d: d}
+	}
+	f := d.files[name]
+	f.data = f.data[:size:size]
+	f.synced = min(f.synced, len(f.data))
+	return f, d.fail()
+}
+
+// WriteAt implements wal.MarkedFS. A loss of power keeps all of such a write or nothing, as for one sector.
+func (d *Disk) WriteAt(name string, data []byte, offset int64) error {
+	if d.files[name] == nil {
+		d.files[name] = &file{d: d}
+	}
+	f, end := d.files[name], int(offset)+len(data)
+	if f.before == nil && int(offset) < f.synced && !slices.Equal(f.data[offset:min(end, len(f.data))], data) {
+		f.before = slices.Clone(f.data[:f.synced])
+	}
+	f.data = append(f.data, make([]byte, max(0, end-len(f.data)))...)
+	copy(f.data[offset:], data)
+	return d.fail()
+}
+
+// SyncFile implements wal.MarkedFS.
+func (d *Disk) SyncFile(name string) error {
+	f := d.files[name]
+	if f == nil {
+		return fs.ErrNotExist
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	return d.Sync()
+}
+
+// Size implements wal.MarkedFS.
+func (d *Disk) Size(name string) (int64, error) {
+	if f := d.files[name]; f != nil {
+		return int64(len(f.data)), nil
+	}
+	return 0, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+}
+
+// Remove implements wal.FS.
+func (d *Disk) Remove(name string) error {
+	delete(d.files, name)
+	return d.fail()
+}
+
+// Sync implements wal.FS.
+func (d *Disk) Sync() error {
+	err := d.fail()
+	if err == nil && !d.Forget {
+		d.stable = maps.Clone(d.files)
+	}
+	return err
+}
+
+func (f *file) Write(b []byte) (int, error) {
+	f.data = append(f.data, b...)
+	return len(b), f.d.fail()
+}
+
+func (f *file) Sync() error {
+	err := f.d.fail()
+	if err == nil && !f.d.Forget {
+		f.synced, f.before, f.overwritten = len(f.data), nil, nil
+	}
+	return err
+}
+
+func (f *file) Close() error { return nil }
