@@ -33,8 +33,8 @@ builds:
     main: ./cmd/stile
     ldflags:
       - -s -w
-      - -X github.com/stile-lock/stile/tools/cmd/stile/cli.release=v{{ .Version }}
-      - -X github.com/stile-lock/stile/tools/cmd/stile/cli.commit={{ .Env.STILE_COMMIT }}
+      - -X github.com/stile-lock/stile/tools/cmd/stile/internal/cli.release=v{{ .Version }}
+      - -X github.com/stile-lock/stile/tools/cmd/stile/internal/cli.commit={{ .Env.STILE_COMMIT }}
   - <<: *build
     id: stile-conformance
     binary: stile-conformance

@@ -17,17 +17,17 @@ done
 # The longest is first, or it would run on alone. Its last tests start many programs, so the last
 # packages are those that depend least on time.
 together=(
-  ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/mutants/cluster
+  ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/internal/mutants/cluster
   ./conformance/cluster/procedures ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual
-  ./tools/bench/cmd/... ./tools/bench/workload ./tools/bench/internal/relay ./tools/bench/internal/speed
-  ./tools/cmd/stile/shelldoc ./conformance/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
+  ./tools/bench/cmd/... ./tools/bench/internal/workload ./tools/bench/internal/relay ./tools/bench/internal/speed
+  ./tools/cmd/stile/shelldoc ./conformance/internal/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
 # It also has the rest of these folders, which test our own tools and not the product.
-tooling=(./conformance/... ./tools/bench/... ./protocol/internal/gencodes ./protocol/internal/genvectors)
+tooling=(./conformance/... ./tools/bench/... ./tools/internal/fake ./tools/internal/load ./protocol/internal/gencodes ./protocol/internal/genvectors)
 # Each of these depends on time and can use up two processors, so it runs alone. The tier slow is alone and together.
 alone=(./conformance/cluster ./tools/browser)
 # The tier machinery tests the suite and the simulator. It runs on virtual time, and so only computes.
-machinery=(./conformance/mutants/client ./conformance/mutants/server)
+machinery=(./conformance/internal/mutants/client ./conformance/internal/mutants/server)
 # It also has these tests of the simulator, and its longest scripts, which the tier quick leaves out.
 long_tests='Test(Determinism|SimulationNotices|SimulationNoticesPatches|SimulationOfLongRuns'
 long_tests+='|InterruptedMerge|HungDisk|BurstsOfRenewals|LeakOnDifferentVolumes|SnapshotOutlastsTheActiveNode)'

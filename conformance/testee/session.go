@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 )
 
 // Times that the contract gives a testee.

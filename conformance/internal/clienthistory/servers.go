@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/scripted"
 	"github.com/stile-lock/stile/conformance/internal/table"
-	"github.com/stile-lock/stile/conformance/scripted"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/internal/history"
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )

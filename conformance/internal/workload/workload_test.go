@@ -17,9 +17,9 @@ import (
 	"github.com/cucumber/godog"
 
 	"github.com/stile-lock/stile/conformance/internal/history"
+	"github.com/stile-lock/stile/conformance/internal/mutants/server"
 	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/internal/workload"
-	"github.com/stile-lock/stile/conformance/mutants/server"
 	"github.com/stile-lock/stile/conformance/report"
 	steps "github.com/stile-lock/stile/conformance/steps/server"
 	"github.com/stile-lock/stile/conformance/suite"

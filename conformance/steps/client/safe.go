@@ -12,7 +12,7 @@ import (
 
 	"github.com/cucumber/godog"
 
-	"github.com/stile-lock/stile/conformance/scripted"
+	"github.com/stile-lock/stile/conformance/internal/scripted"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
 )

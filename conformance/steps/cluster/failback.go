@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )

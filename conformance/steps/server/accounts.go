@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/internal/overlap"
 	"github.com/stile-lock/stile/conformance/internal/tcp"
-	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/features"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stile-lock/stile/conformance/lines"
+	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stile-lock/stile/tools/cmd/stile/cli"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/cli"
 )
 
 // Mistyped variables are refused, but not those of other programs.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/stile-lock/stile/tools/cmd/stile/cli"
-	"github.com/stile-lock/stile/tools/cmd/stile/job"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/cli"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/job"
 )
 
 func main() {

@@ -23,7 +23,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol/testca"
-	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/adminapi"
 )
 
 // secretFile writes a secret as users do.

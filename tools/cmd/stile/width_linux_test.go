@@ -9,7 +9,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
 // onTerminalOf returns what stile prints on a terminal of that width.

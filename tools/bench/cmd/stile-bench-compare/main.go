@@ -22,7 +22,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/tools/bench/internal/speed"
-	"github.com/stile-lock/stile/tools/bench/workload"
+	"github.com/stile-lock/stile/tools/bench/internal/workload"
 )
 
 type flags struct {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stile-lock/stile/tools/bench/internal/fake"
-	"github.com/stile-lock/stile/tools/bench/workload"
+	"github.com/stile-lock/stile/tools/bench/internal/workload"
+	"github.com/stile-lock/stile/tools/internal/fake"
 )
 
 // TestMain lets the test binary be this program, and what it starts: the node

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stile-lock/stile/tools/bench/workload"
+	"github.com/stile-lock/stile/tools/bench/internal/workload"
 )
 
 func isPart(w workload.Workload) bool {

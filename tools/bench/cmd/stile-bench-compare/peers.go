@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stile-lock/stile/tools/bench/workload"
+	"github.com/stile-lock/stile/tools/bench/internal/workload"
 )
 
 // comparePeers measures one workload after the other, and keeps each one's figures. A failure

@@ -12,7 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/conformance/need"
-	"github.com/stile-lock/stile/tools/cmd/stile/cli"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/cli"
 	"github.com/stile-lock/stile/tools/cmd/stile/shelldoc"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"charm.land/lipgloss/v2"
 
-	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
 // Listing lays out rows in columns. Unlike a shown.Table, it never cuts or hides a cell, because users

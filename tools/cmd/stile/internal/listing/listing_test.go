@@ -6,7 +6,7 @@ import (
 
 	"charm.land/lipgloss/v2"
 
-	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
 func listingOf(rows ...[]string) *Listing {
