@@ -308,20 +308,7 @@ func isUnserved(err error) bool {
 // lasting reports whether no later try can mend err.
 func lasting(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||
-		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, machine.ErrNoValuesYet)
-}
-
-// valuesWarning lets a call that lasts warn only once of a cluster that has no values yet.
-type valuesWarning struct{ given bool }
-
-// repeats reports whether err needs no warning, because it had one.
-func (w *valuesWarning) repeats(err error) bool {
-	if !errors.Is(err, machine.ErrNoValuesYet) {
-		return false
-	}
-	given := w.given
-	w.given = true
-	return given
+		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported)
 }
 
 // joined leaves an error as it is if the other is nil.

@@ -34,7 +34,7 @@ type Holder struct {
 	Holders int
 
 	// By is the holder's [Name], or "" if the server doesn't know it. A client can give itself any
-	// name. Older servers tell neither By, nor HeldFor, nor Waiting.
+	// name. A server need not tell By, HeldFor and Waiting (SPEC.md 4.9).
 	By string
 	// HeldFor is how long it had held the key.
 	HeldFor time.Duration
@@ -60,17 +60,15 @@ func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
 //		...
 //	}
 //
-// It goes on through outages of any length, and waits for a cluster that has no
-// values yet. It reports both to the [Logger]. An error is the last thing that it
-// yields: that of the context, [ErrClosed], [ErrBadKey], [ErrForbidden],
-// [errors.ErrUnsupported] from a single server without values, or one that a
-// refused secret caused.
+// It goes on through outages of any length, and reports them to the [Logger]. An
+// error is the last thing that it yields: that of the context, [ErrClosed],
+// [ErrBadKey], [ErrForbidden], [errors.ErrUnsupported] from servers without the
+// profile "value", or one that a refused secret caused.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error] {
 	key = strings.Clone(key) // the loop may begin after the call
 	return func(yield func(*Holder, error) bool) {
 		var after uint64
 		wait := protocol.NoQueue
-		var warning valuesWarning
 		for failures := 0; ; {
 			h, _, err := c.who(ctx, key, after, wait)
 			if err != nil && (ctx.Err() != nil || lasting(err) || refusesSecret(err)) {
@@ -78,9 +76,7 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 				return
 			}
 			if err != nil {
-				if !warning.repeats(err) {
-					c.warn(slog.LevelWarn, "stile: cannot watch, will try again", "key", key, "reason", err)
-				}
+				c.warn(slog.LevelWarn, "stile: cannot watch, will try again", "key", key, "reason", err)
 				c.pause(ctx, min(watchPauseMin<<min(failures, 10), watchPauseMax))
 				failures++
 				continue

@@ -41,12 +41,11 @@ const leadPauseUnserved = 3 * time.Second
 // options, [Wait] has no effect.
 //
 // A leader that others have to find gives its address as [Value]; they follow it
-// with [Client.Watch]. If a cluster has no values yet, Lead waits until it has them.
+// with [Client.Watch].
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
 	key = strings.Clone(key) // errors and log lines outlive the call
 	p := newParams(opts)
 	p.Wait, p.IsQuiet = 0, true
-	var warning valuesWarning
 	for pause := leadPauseMin; ; pause *= 2 {
 		var began time.Time
 		_, err := c.do(ctx, key, func(ctx context.Context, term *Lock) error {
@@ -71,9 +70,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 			pause = leadPauseMin
 		}
 		pause = min(pause, longest)
-		if !began.IsZero() || !warning.repeats(err) {
-			c.warn(slog.LevelWarn, "stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
-		}
+		c.warn(slog.LevelWarn, "stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
 		c.pause(ctx, pause)
 	}
 }

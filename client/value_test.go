@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 	_ "time/tzdata"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 func TestValueAndHolder(t *testing.T) {
@@ -36,156 +38,82 @@ func TestValueAndHolder(t *testing.T) {
 	})
 }
 
-func TestValueDuringAnUpgrade(t *testing.T) {
-	virtual(t, func(w *world) {
-		var upgraded atomic.Bool
-		s := w.nodeServer("n0:5625", newNode(), func(s *server) {
-			s.profiles = strings.Replace(allProfiles, "cluster,", "", 1) // so the refusal is final
-			s.hello = func(c *sconn, _ string) bool {
-				if upgraded.Load() {
-					c.send("H 1 n0:5625 %s,value", allProfiles)
+func TestLackOfValuesIsFinal(t *testing.T) {
+	refuse := func(c *sconn, r request4) {
+		if r.op == protocol.OpAcquire {
+			c.send("E A %s bad-request", r.key)
+			return
+		}
+		c.send("E %s %s unknown-op", r.op, r.key)
+	}
+	for name, listing := range map[string]func(*server){"not listed": func(*server) {}, "listed and refused": values} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(w *world) {
+				s := w.server("n0:5625", refuse, listing)
+				c := w.client("n0:5625")
+				time.Sleep(time.Minute)
+				_, err := c.Acquire(bg, "k", Value("v"))
+				wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
+				_, err = c.Holder(bg, "k")
+				wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
+				wantErr(t, c.Lead(bg, "k", nil, Value("v")), errors.ErrUnsupported, DidNotHappen)
+				for _, err = range c.Watch(bg, "k") {
+					wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
 				}
-				return upgraded.Load()
-			}
+				w.wantMs("all calls have failed", 60_000)
+				if got := s.seen("H"); len(got) != 2 {
+					t.Errorf("want one hello on each connection: %v", got)
+				}
+			})
 		})
+	}
+}
+
+func TestReplacedServerMayHaveValues(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.nodeServer("n0:5625", newNode())
 		c := w.client("n0:5625")
-		time.Sleep(4 * time.Second)
 		_, err := c.Acquire(bg, "k", Value("v"))
 		wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
-		for _, err := range c.Watch(bg, "k") {
-			wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
-		}
-		if got := s.seen("AWH"); len(got) != 4 {
-			t.Errorf("want two hellos on each connection: %v", got)
-		}
-		upgraded.Store(true)
-		time.Sleep(4 * time.Second)
+		s.stop()
+		w.nodeServer("n0:5625", newNode(), values)
+		time.Sleep(time.Second)
 		w.must(c, "k", Value("v"))
-		w.wantMs("granted", 8000)
 	})
 }
 
-// lateCluster is a node whose cluster gains values when ready is set. Until then its hello lists the
-// further profiles, and it refuses each request with the code.
-func lateCluster(w *world, addr, profiles, code string) (s *server, ready *atomic.Bool) {
-	ready, d := new(atomic.Bool), newNode()
-	s = w.nodeServer(addr, d, func(s *server) {
-		s.hello = func(c *sconn, _ string) bool {
-			if ready.Load() {
-				c.send("H 1 %s %s,value", addr, allProfiles)
-			} else {
-				c.send("H 1 %s %s%s", addr, allProfiles, profiles)
+func TestLeadAndWatchWaitForAnActiveNode(t *testing.T) {
+	virtual(t, func(w *world) {
+		d := newNode()
+		s := w.nodeServer("n0:5625", d, values)
+		s.script(func(c *sconn, r request4) { c.send("E %s %s no-active node 2 is missing", r.op, r.key) })
+		var log strings.Builder
+		c := w.client("n0:5625", Logger(slog.New(slog.NewTextHandler(&log, nil))))
+		ctx, cancel := context.WithTimeout(bg, 605*time.Second)
+		defer cancel()
+		var calls sync.WaitGroup
+		calls.Go(func() {
+			_ = c.Lead(ctx, "k", func(ctx context.Context, _ *Lock) error { <-ctx.Done(); return nil }, Value("here"))
+		})
+		var leader string
+		calls.Go(func() {
+			for h := range c.Watch(ctx, "k") {
+				if h != nil {
+					leader = h.Value
+				}
 			}
-			return true
+		})
+		time.Sleep(10 * time.Minute)
+		s.script(d.handle)
+		calls.Wait()
+		check(t, c.Close())
+		if leader != "here" {
+			t.Errorf("the watch has seen the leader %q", leader)
+		}
+		if !strings.Contains(log.String(), "node 2 is missing") {
+			t.Errorf("the server's reason is not in the log:\n%s", &log)
 		}
 	})
-	s.script(func(c *sconn, r request4) {
-		if ready.Load() {
-			d.handle(c, r)
-		} else {
-			c.send("E %s %s %s node 2 is missing", r.op, r.key, code)
-		}
-	})
-	return s, ready
-}
-
-func TestLeadAndWatchWaitForValues(t *testing.T) {
-	for _, try := range []struct{ profiles, code string }{{"", "unknown-op"}, {",value", "unknown-op"}, {",value", "no-active"}} {
-		virtual(t, func(w *world) {
-			s, ready := lateCluster(w, "n0:5625", try.profiles, try.code)
-			var log strings.Builder
-			c := w.client("n0:5625", Logger(slog.New(slog.NewTextHandler(&log, nil))))
-			ctx, cancel := context.WithTimeout(bg, 605*time.Second)
-			defer cancel()
-			var calls sync.WaitGroup
-			calls.Go(func() {
-				_ = c.Lead(ctx, "k", func(ctx context.Context, _ *Lock) error { <-ctx.Done(); return nil }, Value("here"))
-			})
-			var leader string
-			calls.Go(func() {
-				for h := range c.Watch(ctx, "k") {
-					if h != nil {
-						leader = h.Value
-					}
-				}
-			})
-			time.Sleep(10 * time.Minute)
-			lines := len(s.seen("HAW"))
-			ready.Store(true)
-			calls.Wait()
-			check(t, c.Close())
-			if leader != "here" {
-				t.Errorf("%v: the watch has seen the leader %q", try, leader)
-			}
-			if try.code == "no-active" {
-				if !strings.Contains(log.String(), "node 2 is missing") {
-					t.Errorf("the server's reason is not in the log:\n%s", &log)
-				}
-			} else if warnings := strings.Count(log.String(), "values yet"); warnings != 2 || lines > 3*600 {
-				t.Errorf("%v: %d warnings, and %d requests in 10 minutes", try, warnings, lines)
-			}
-		})
-	}
-}
-
-func TestCallSucceedsAsSoonAsTheClusterHasValues(t *testing.T) {
-	for _, profiles := range []string{"", ",value"} {
-		virtual(t, func(w *world) {
-			_, ready := lateCluster(w, "n0:5625", profiles, "bad-request")
-			c := w.client("n0:5625")
-			_, err := c.Acquire(bg, "k", Value("v"))
-			wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
-			if !strings.Contains(err.Error(), "a node is down") {
-				t.Error(err)
-			}
-			ready.Store(true)
-			time.Sleep(time.Millisecond)
-			w.must(c, "k", Value("v"))
-			w.wantMs("granted", 1)
-		})
-	}
-}
-
-func TestAnAnswerThatWasOnItsWayDoesNotHideValues(t *testing.T) {
-	for _, profiles := range []string{"", ",value"} {
-		virtual(t, func(w *world) {
-			s, ready := lateCluster(w, "n0:5625", profiles, "unknown-op")
-			// What the node has said before it gains values takes 10 ms to arrive.
-			prompt := s.hello
-			s.hello = func(c *sconn, line string) bool {
-				if ready.Load() {
-					return prompt(c, line)
-				}
-				time.AfterFunc(10*time.Millisecond, func() { c.send("H 1 n0:5625 %s%s", allProfiles, profiles) })
-				return true
-			}
-			s.script(func(c *sconn, r request4) {
-				code := map[bool]string{false: "unknown-op", true: "not-held"}[ready.Load()]
-				time.AfterFunc(10*time.Millisecond, func() { c.send("E W %s %s", r.key, code) })
-			})
-			c := w.client("n0:5625")
-			time.Sleep(20 * time.Millisecond)
-			go func() { _, _ = c.Holder(bg, "early") }()
-			time.Sleep(5 * time.Millisecond)
-			ready.Store(true)
-			_, err := c.Holder(bg, "k")
-			check(t, err)
-		})
-	}
-}
-
-func TestNodeThatLagsDoesNotHideValues(t *testing.T) {
-	for _, profiles := range []string{"", ",value"} {
-		virtual(t, func(w *world) {
-			lateCluster(w, "n0:5625", profiles, "bad-request")
-			_, ready := lateCluster(w, "n1:5625", "", "bad-request")
-			c := w.client("n0:5625,n1:5625")
-			time.Sleep(time.Second)
-			ready.Store(true)
-			w.must(c, "k", Value("v"))
-			w.wantMs("granted", 1000)
-		})
-	}
 }
 
 func TestWatch(t *testing.T) {

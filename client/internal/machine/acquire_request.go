@@ -165,7 +165,7 @@ func (a *acquire) refused(r *request, ans *answer) {
 		a.search.note(e, reason)
 		a.moveOn(r)
 	case a.needsValue() && (code == protocol.CodeUnknownOp || code == protocol.CodeBadRequest):
-		a.valueRefused(r)
+		a.fail(errNoValues) // whatever its hello has listed (SPEC.md 13.20)
 	case code == protocol.CodeNotHeld && a.query != nil:
 		a.succeed() // the key is free
 	case code == protocol.CodeNoActive, code == protocol.CodeStopping:
@@ -188,19 +188,6 @@ func (a *acquire) refused(r *request, ans *answer) {
 		a.history.mayHaveHappened = true
 		a.fail(a.m.refusalOf(ans))
 	}
-}
-
-// valueRefused moves on from a node that has listed too much, as one that has just started may. The active
-// node may have values all the same (SPEC.md 13.20).
-func (a *acquire) valueRefused(r *request) {
-	n := r.conn
-	if !n.speaks(profileCluster) {
-		a.fail(errNoValues)
-		return
-	}
-	n.hello.lacksValue(r)
-	a.search.note(n.endpoint, "has no values")
-	a.route()
 }
 
 // restart asks again with a fresh nonce, on n if that has room. After too many restarts it fails with reason.

@@ -29,10 +29,6 @@ var (
 	ErrInvalid      = error(Reason("invalid argument"))
 )
 
-// ErrNoValuesYet is the only lack of a profile that may pass (SPEC.md 13.20).
-var ErrNoValuesYet = fmt.Errorf("%w: the cluster does not support values yet: "+
-	"a node is down, is starting, runs an older release or has max-cluster-version; see stile status", errors.ErrUnsupported)
-
 var (
 	errNoShares = fmt.Errorf("%w: the servers know only locks, not shares: upgrade them", errors.ErrUnsupported)
 	errNoValues = fmt.Errorf("%w: the servers keep no values, and don't tell who holds a key: upgrade all of them", errors.ErrUnsupported)

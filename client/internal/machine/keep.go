@@ -46,6 +46,8 @@ type keep struct {
 	wasLost bool // a copy has ended with its connection
 	// hasStray: a server may still read a copy that nobody waits for.
 	hasStray bool
+	// isWhoRefused: a server has answered its W as one without the profile value, so it sends K (SPEC.md 13.18).
+	isWhoRefused bool
 
 	failed connSet   // the connections that have not served it in this round
 	target *endpoint // where a redirect leads
@@ -189,7 +191,7 @@ func (k *keep) send() bool {
 	case k.kind == keepRecord:
 		r.op = protocol.OpFinish
 		n.out = k.record.appendRequest(n.out, g)
-	case k.kind == keepCheck && n.speaks(profileValue):
+	case k.kind == keepCheck && n.speaks(profileValue) && !k.isWhoRefused:
 		r.op = protocol.OpWho
 		r.keyState = g.keyState // its answer has its turn among those to queries
 		n.out = protocol.AppendWho(n.out, []byte(g.key), 0, protocol.NoQueue)
@@ -216,11 +218,6 @@ func (k *keep) chooseConn() *Conn {
 	needs := profileKeep
 	if k.kind == keepRecord {
 		needs = profileValue
-		for _, e := range p.endpoints {
-			if e.isUsable() {
-				e.conn.hello.mayLearnValue(0)
-			}
-		}
 	}
 	target := k.target
 	isDialled := target != nil && !target.isStopped && target.isTrying
@@ -279,7 +276,7 @@ func (k *keep) answered(r *request, ans *answer) {
 		k.failed.add(r.conn)
 		k.wake()
 	case ans.Code == protocol.CodeUnknownOp && r.op == protocol.OpWho:
-		r.conn.hello.lacksValue(r)
+		k.isWhoRefused = true
 		k.wake()
 	case ans.Code == protocol.CodeUnknownOp:
 		k.giveUp(errNoKeep)

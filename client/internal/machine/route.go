@@ -1,7 +1,5 @@
 package machine
 
-import "slices"
-
 // search is an acquire's search for a server that serves (SPEC.md 13.7). Each round asks every live
 // connection once.
 type search struct {
@@ -100,7 +98,7 @@ func (a *acquire) route() {
 	var best choice
 	target := a.search.target
 	if target != nil && target.isUsable() {
-		if !a.canUse(target.conn) && !a.mayUseSoon(target.conn) {
+		if !a.canUse(target.conn) {
 			a.fail(a.unsupported())
 			return
 		}
@@ -261,7 +259,7 @@ func (a *acquire) awaitConnection() {
 type survey struct {
 	isConnected bool // a connection is live
 	hasProfiles bool // and has the profiles that the call needs
-	isDialling  bool // a dial or a hello is under way that may help
+	isDialling  bool // a dial is under way that may help
 	wasReached  bool // a dial has succeeded in this round, and its connection was lost again
 }
 
@@ -278,9 +276,6 @@ func (a *acquire) survey() survey {
 			found.isDialling = true
 		case e.failures == 0:
 			found.wasReached = true
-		}
-		if e.isUsable() && a.mayUseSoon(e.conn) {
-			found.isDialling = true
 		}
 	}
 	return found
@@ -312,19 +307,9 @@ func (a *acquire) canUse(n *Conn) bool {
 
 func (a *acquire) needsValue() bool { return a.Value != "" || a.query != nil }
 
-func (a *acquire) mayUseSoon(n *Conn) bool {
-	return a.needsValue() && n.hello.mayLearnValue(a.search.unservedSince)
-}
-
 func (a *acquire) unsupported() error {
-	mayGainValue := func(e *endpoint) bool {
-		return e.conn != nil && e.conn.speaks(profileCluster) && !e.conn.speaks(profileValue)
+	if a.needsValue() {
+		return errNoValues
 	}
-	switch {
-	case !a.needsValue():
-		return errNoShares
-	case slices.ContainsFunc(a.m.pool.endpoints, mayGainValue):
-		return ErrNoValuesYet
-	}
-	return errNoValues
+	return errNoShares
 }
