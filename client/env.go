@@ -9,8 +9,6 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"github.com/stile-lock/stile/client/internal/logqueue"
 )
 
 // DialEnv is [Dial] with the settings of the environment, which the program stile reads as well:
@@ -61,7 +59,7 @@ func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string,
 		e.apply(c, "STILE_SECRET_FILE", SecretFile)
 	}
 	if c.credentials == nil && c.tls == nil {
-		c.tlsFiles = e.tlsFiles(c.logQueue)
+		c.tlsFiles = e.tlsFiles()
 	}
 	return addrs, e.err
 }
@@ -116,7 +114,7 @@ func retryForText(text string) Option {
 type tlsFiles struct{ ca, cert, key string }
 
 // tlsFiles returns nil for no TLS.
-func (e *environment) tlsFiles(log *logqueue.Queue) *tlsFiles {
+func (e *environment) tlsFiles() *tlsFiles {
 	f := tlsFiles{e.get("STILE_TLS_CA"), e.get("STILE_TLS_CERT"), e.get("STILE_TLS_KEY")}
 	switch on := e.get("STILE_TLS"); strings.ToLower(on) {
 	case "true", "1", "yes", "on":
@@ -127,22 +125,20 @@ func (e *environment) tlsFiles(log *logqueue.Queue) *tlsFiles {
 	default:
 		e.check("STILE_TLS", fmt.Errorf("%q is neither true nor false: write true, 1, yes, on, false, 0, no or off", on))
 	}
-	if _, err := f.read(log); err != nil && e.err == nil {
+	if _, err := f.read(); err != nil && e.err == nil {
 		e.err = fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return &f
 }
 
-func (f *tlsFiles) read(log *logqueue.Queue) (*tls.Config, error) {
+func (f *tlsFiles) read() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.ca != "" {
-		pool, malformed, err := ReadCAFile(f.ca)
+		pool, err := ReadCAFile(f.ca)
 		if err != nil {
 			return nil, fmt.Errorf("STILE_TLS_CA: %w", err)
 		}
-		if cfg.RootCAs = pool; malformed > 0 {
-			log.Warn("stile: a malformed block of STILE_TLS_CA is ignored: restore or remove it", "file", f.ca, "block", malformed)
-		}
+		cfg.RootCAs = pool
 	}
 	if (f.cert == "") != (f.key == "") {
 		return nil, errors.New("STILE_TLS_CERT and STILE_TLS_KEY go together: set both, or neither")

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"errors"
 	"net"
 	"os"
@@ -112,13 +111,44 @@ func FuzzAddresses(f *testing.F) {
 	})
 }
 
-func FuzzMalformedPEM(f *testing.F) {
-	f.Add([]byte("-----BEGIN A-----\nAAAA\n-----END A-----\n -----BEGIN"))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		if n := firstMalformed(text); n < 0 || n > bytes.Count(text, []byte("-----BEGIN")) {
-			t.Errorf("block %d", n)
+func TestFilesAsEditorsSaveThem(t *testing.T) {
+	ca := testca.New(t, "ours")
+	cert, key := ca.Issue("client", nil, nil)
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	check(t, os.WriteFile(secretFile, []byte("sesame\n"), 0o600))
+	saved := func(name, mark, lineEnd string) string {
+		text, err := os.ReadFile(name)
+		check(t, err)
+		name = filepath.Join(t.TempDir(), "saved")
+		check(t, os.WriteFile(name, []byte(mark+strings.ReplaceAll(string(text), "\n", lineEnd)), 0o600))
+		return name
+	}
+	for _, form := range []struct{ mark, lineEnd string }{{"\ufeff", "\n"}, {"", "\r\n"}, {"\ufeff", "\r\n"}} {
+		var variables []string
+		for variable, name := range map[string]string{"SECRET_FILE": secretFile, "TLS_CA": ca.File, "TLS_CERT": cert, "TLS_KEY": key} {
+			variables = append(variables, "STILE_"+variable+"="+saved(name, form.mark, form.lineEnd))
 		}
-	})
+		cfg, _, err := fromEnv(variables)
+		check(t, err)
+		secret, tls, err := cfg.current(bg)
+		check(t, err)
+		if secret != "sesame" || !tls.RootCAs.Equal(ca.Pool) || tls.Certificates[0].Leaf.Subject.CommonName != "client" {
+			t.Errorf("%q: the secret is %q, and TLS has %+v", form, secret, tls)
+		}
+	}
+}
+
+func TestErrorsAskForUTF8(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "utf16")
+	check(t, os.WriteFile(name, []byte("\xff\xfes\x00e\x00\r\x00\n\x00"), 0o600))
+	_, secretErr := ReadSecretFile(name)
+	_, caErr := ReadCAFile(name)
+	_, pairErr := ReadKeyPair(name, name)
+	for _, err := range []error{secretErr, caErr, pairErr} {
+		if err == nil || !strings.Contains(err.Error(), "saved as UTF-8") {
+			t.Errorf("a file in UTF-16 gives %v", err)
+		}
+	}
 }
 
 func TestSwitchTakesOnAndOff(t *testing.T) {

@@ -177,7 +177,7 @@ func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, e
 			secret, err = ReadSecretFile(c.secretFile)
 		}
 		if c.tlsFiles != nil && err == nil {
-			cfg, err = c.tlsFiles.read(c.logQueue)
+			cfg, err = c.tlsFiles.read()
 		}
 		return secret, cfg, err
 	}

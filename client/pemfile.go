@@ -1,71 +1,54 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"regexp"
-	"strings"
 )
-
-// The rules for PEM files are those of stiled's package userfile.
 
 // pemFileTop is far more than a bundle of all public authorities has.
 const pemFileTop = 4 << 20
 
-// ReadCAFile returns the authorities in a PEM file. malformed is the number of the first block
-// that was skipped, from 1, or 0: worth a warning. The errors begin with the file's name.
-func ReadCAFile(name string) (pool *x509.CertPool, malformed int, err error) {
+const wantPEM = "PEM, saved as UTF-8 with LF or CRLF line ends"
+
+// ReadCAFile returns the authorities in a PEM file, which may begin with a byte order mark.
+// The errors begin with the file's name.
+func ReadCAFile(name string) (*x509.CertPool, error) {
 	text, err := readPEM(name)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	if pool = x509.NewCertPool(); !pool.AppendCertsFromPEM(text) {
-		return nil, 0, fmt.Errorf("%s: the file contains no certificate: want PEM, with BEGIN CERTIFICATE", name)
+	pool := x509.NewCertPool()
+	hasCertificate := pool.AppendCertsFromPEM(text)
+	if !hasCertificate {
+		return nil, fmt.Errorf("%s: the file contains no certificate: want BEGIN CERTIFICATE in %s", name, wantPEM)
 	}
-	return pool, firstMalformed(text), nil
+	return pool, nil
 }
 
-// ReadKeyPair is [tls.LoadX509KeyPair] that also takes byte order marks, CR as a line end, and
-// files that were joined without a line end, as the servers do.
+// ReadKeyPair is [tls.LoadX509KeyPair] for files that may begin with a byte order mark.
 func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, certErr := readPEM(certFile)
 	key, keyErr := readPEM(keyFile)
-	if err := cmp.Or(certErr, keyErr); err != nil {
+	err := cmp.Or(certErr, keyErr)
+	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("%w: want a certificate and its key in %s", err, wantPEM)
+	}
+	return pair, nil
 }
 
-// readPEM removes what makes package pem skip a block without an error.
 func readPEM(name string) ([]byte, error) {
 	raw, err := readUpTo(name, pemFileTop+1)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case len(raw) > pemFileTop:
+	}
+	if len(raw) > pemFileTop {
 		return nil, fmt.Errorf("%s has more than %d MiB: give the right file", name, pemFileTop>>20)
-	case isUTF16(raw):
-		return nil, fmt.Errorf("%s is UTF-16: save it as UTF-8", name)
 	}
-	text := strings.NewReplacer("\xef\xbb\xbf", "", "\r\n", "\n", "\r", "\n").Replace(string(raw))
-	return []byte(strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN ")), nil
-}
-
-func isUTF16(raw []byte) bool {
-	return (bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))) && bytes.IndexByte(raw, 0) >= 0
-}
-
-// firstMalformed returns the number of the first block that package pem would skip, from 1; 0 for none.
-func firstMalformed(text []byte) int {
-	begins := append(regexp.MustCompile(`(?m)^[ \t]*-----BEGIN`).FindAllIndex(text, -1), []int{len(text)})
-	for i := range len(begins) - 1 {
-		if block, _ := pem.Decode(text[begins[i][0]:begins[i+1][0]]); block == nil {
-			return i + 1
-		}
-	}
-	return 0
+	return textOf(raw), nil
 }

@@ -28,9 +28,9 @@ func SecretFile(name string) Option {
 }
 
 // ReadSecretFile returns the secret in a file, by the rule that the servers have.
-// Blank lines, and spaces and line ends around a secret, are ignored. While a secret
-// is being changed the file may have two, of which the first counts. The errors
-// begin with the file's name, and never quote the secret.
+// A byte order mark, blank lines, and spaces and line ends around a secret are ignored.
+// While a secret is being changed the file may have two, of which the first counts.
+// The errors begin with the file's name, and never quote the secret.
 func ReadSecretFile(name string) (string, error) {
 	raw, err := readUpTo(name, secretFileTop+1)
 	if err != nil {
@@ -38,7 +38,7 @@ func ReadSecretFile(name string) (string, error) {
 	}
 	secret, err := parseSecrets(raw)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w; want one line of 1 to %d bytes without spaces or control characters", name, err, protocol.MaxSecret)
+		return "", fmt.Errorf("%s: %w; want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8", name, err, protocol.MaxSecret)
 	}
 	return secret, nil
 }
@@ -59,21 +59,18 @@ func readUpTo(name string, limit int64) (raw []byte, err error) {
 	return raw, nil
 }
 
+// textOf drops the byte order mark with which some editors begin a UTF-8 file.
+func textOf(raw []byte) []byte { return bytes.TrimPrefix(raw, []byte("\ufeff")) }
+
 func parseSecrets(raw []byte) (first string, err error) {
-	switch {
-	case len(raw) > secretFileTop:
+	if len(raw) > secretFileTop {
 		return "", fmt.Errorf("it has more than %d KiB", secretFileTop>>10)
-	case isUTF16(raw):
-		return "", errors.New("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one")
 	}
 	var set [][]byte
-	for i, line := range bytes.Split(raw, []byte("\n")) {
+	for i, line := range bytes.Split(textOf(raw), []byte("\n")) {
 		switch line = bytes.Trim(line, " \t\r"); {
 		case len(line) == 0:
 			continue
-		case bytes.HasPrefix(line, []byte("\xef\xbb\xbf")):
-			// Programs that read the same file would send the mark as part of the secret.
-			return "", fmt.Errorf("line %d begins with a byte order mark, which would become part of the secret: save it as UTF-8 without one", i+1)
 		case len(line) > protocol.MaxSecret:
 			return "", fmt.Errorf("line %d has %d bytes", i+1, len(line))
 		case !protocol.ValidSecret(line):

@@ -67,7 +67,7 @@ func (p *pair) readFiles(context.Context) (string, *tls.Config, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	pool, _, err := client.ReadCAFile(p.c.clientsFile(caFile))
+	pool, err := client.ReadCAFile(p.c.clientsFile(caFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return secret, nil, nil
 	}

@@ -133,7 +133,7 @@ func TestFreeAfterExit(t *testing.T) {
 	t.Run("TLS", func(t *testing.T) {
 		ca := testca.New(t, "ours")
 		cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
-		pool, _, err := client.ReadCAFile(ca.File)
+		pool, err := client.ReadCAFile(ca.File)
 		must(t, err)
 		node := rig.Serve(t, rig.Command(stiled, t.TempDir(), "--tls-cert", cert, "--tls-key", key))
 		tryExits(t, node.Addr, &tls.Config{RootCAs: pool}, "STILE_TLS_CA="+ca.File)

@@ -52,15 +52,12 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	both := x509.NewCertPool()
 	both.AppendCertsFromPEM([]byte(one + two))
 	cert, key := ca.Issue("client", nil, nil)
-	for bundle, warning := range map[string]string{
-		strings.ReplaceAll(one+two, "\n", "\r"): "",
-		mark + one + mark + two:                 "", strings.TrimSpace(one) + two: "", one + one[:100] + "\n" + two: "block 2 is malformed",
-	} {
+	for _, bundle := range []string{mark + one + two, strings.ReplaceAll(one+two, "\n", "\r\n")} {
 		var said strings.Builder
 		a := &app{Streams: Streams{Err: &said}}
 		a.TLSCA, a.TLSCert, a.TLSKey = written(t, bundle), written(t, mark+read(cert)), written(t, mark+read(key))
 		cfg, err := a.tls()
-		if err != nil || !cfg.RootCAs.Equal(both) || !strings.Contains(said.String(), warning) || warning == "" && said.Len() > 0 {
+		if err != nil || !cfg.RootCAs.Equal(both) || said.Len() > 0 {
 			t.Errorf("%q: %v, %s", bundle, err, &said)
 		}
 	}

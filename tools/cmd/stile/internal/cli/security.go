@@ -121,15 +121,11 @@ func (a *app) tls() (*tls.Config, error) {
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.TLSCA != "" {
-		pool, n, err := client.ReadCAFile(a.TLSCA)
+		pool, err := client.ReadCAFile(a.TLSCA)
 		if err != nil {
 			return nil, failed(ExitFailure, "--tls-ca %w", err)
 		}
-		if cfg.RootCAs = pool; n > 0 {
-			if _, again := a.warnedOf.LoadOrStore("--tls-ca "+a.TLSCA, true); !again {
-				a.warn("warning: --tls-ca %s: block %d is malformed, and is ignored: restore or remove it", a.TLSCA, n)
-			}
-		}
+		cfg.RootCAs = pool
 	}
 	if (a.TLSCert == "") != (a.TLSKey == "") {
 		return nil, failed(ExitFailure, "--tls-cert and --tls-key go together: give both, or neither")
