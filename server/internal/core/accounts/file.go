@@ -1,10 +1,8 @@
 package accounts
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,7 +14,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/spelling"
-	"github.com/stile-lock/stile/server/internal/settings/yamlwalk"
+	"github.com/stile-lock/stile/server/internal/core/yamlmap"
 )
 
 // Limits of a file.
@@ -65,30 +63,29 @@ func Parse(raw []byte, from Sources) (*File, error) {
 // ParseList reads a file of accounts. certificates says whether clients show certificates. Errors
 // name the line.
 func ParseList(raw []byte, certificates bool) (*List, error) {
-	var doc, more yaml.Node
-	dec := yaml.NewDecoder(bytes.NewReader(raw))
-	err := dec.Decode(&doc)
-	if errors.Is(err, io.EOF) {
+	top, err := yamlmap.Parse(raw)
+	if err != nil {
+		return nil, err
+	}
+	if top == nil {
 		return nil, errors.New("it is empty: restore it, or write {} for no accounts")
 	}
+	all, err := yamlmap.Entries(top, "the name of an account, and its settings indented below it")
 	if err != nil {
 		return nil, err
-	}
-	err = dec.Decode(&more)
-	if !errors.Is(err, io.EOF) {
-		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
 	}
 	p := parser{certificates: certificates, credentials: map[place]string{}}
-	err = p.EachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
-	if err != nil {
-		return nil, err
+	for _, account := range all {
+		err = p.addAccount(account.Name, account.Value)
+		if err != nil {
+			return nil, err
+		}
 	}
 	return &p.list, nil
 }
 
 // parser has the state of ParseList.
 type parser struct {
-	yamlwalk.Walker
 	list         List
 	certificates bool
 	credentials  map[place]string // the account of each secret-file and certificate, by the place of that name
@@ -97,64 +94,69 @@ type parser struct {
 // place is where something is written in the file.
 type place struct{ line, column int }
 
-func (p *parser) addAccount(name, settings *yaml.Node) error {
+func (p *parser) addAccount(name string, settings *yaml.Node) error {
 	switch {
-	case strings.HasPrefix(name.Value, ".") && settings.Anchor != "":
+	case strings.HasPrefix(name, ".") && settings.Anchor != "":
 		return nil // a template: it counts where it is merged
-	case strings.HasPrefix(name.Value, "."):
-		return yamlwalk.ErrorAt(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
-	case !validName.MatchString(name.Value):
-		return yamlwalk.ErrorAt(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
+	case strings.HasPrefix(name, "."):
+		return yamlmap.ErrorAt(settings, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name)
+	case !validName.MatchString(name):
+		return yamlmap.ErrorAt(settings, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name)
 	case len(p.list.entries) == maxAccounts:
-		return yamlwalk.ErrorAt(name, "there are more than %d accounts", maxAccounts)
+		return yamlmap.ErrorAt(settings, "there are more than %d accounts", maxAccounts)
 	}
-	e := entry{name: name.Value, rules: new(Rules)}
-	given := map[string]*yaml.Node{}
-	err := p.EachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
-		setting := spelling.Name(field.Value, fields)
-		other := given[setting]
-		if other != nil {
-			return yamlwalk.ErrorAt(field, "%.80q and %.80q in line %d are one setting: use one spelling", field.Value, other.Value, other.Line)
+	all, err := yamlmap.Entries(settings, "the settings of "+name+", indented: "+strings.Join(fields, ", "))
+	if err != nil {
+		return err
+	}
+	e := entry{name: name, rules: new(Rules)}
+	given := map[string]yamlmap.Entry{}
+	for _, field := range all {
+		setting := spelling.Name(field.Name, fields)
+		other, isGiven := given[setting]
+		if isGiven {
+			return yamlmap.ErrorAt(field.Value, "%.80q and %.80q in line %d are one setting: use one spelling", field.Name, other.Name, other.Value.Line)
 		}
 		given[setting] = field
-		return p.set(&e, setting, field, value)
-	})
+		err = p.set(&e, setting, field)
+		if err != nil {
+			return err
+		}
+	}
 	switch {
-	case err != nil:
-		return err
 	case e.secretFile == "" && e.certificate == "":
-		return yamlwalk.ErrorAt(name, "nobody could use %s: give it secret-file or certificate", e.name)
+		return yamlmap.ErrorAt(settings, "nobody could use %s: give it secret-file or certificate", name)
 	case len(e.rules.keys)+len(e.rules.watch) == 0:
-		return yamlwalk.ErrorAt(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
+		return yamlmap.ErrorAt(settings, "%s may do nothing: give it keys or watch, or remove it", name)
 	}
 	p.list.entries = append(p.list.entries, e)
 	return nil
 }
 
 // set puts one setting into the entry.
-func (p *parser) set(e *entry, setting string, field, n *yaml.Node) (err error) {
-	r := e.rules
+func (p *parser) set(e *entry, setting string, field yamlmap.Entry) (err error) {
+	r, n := e.rules, field.Value
 	switch setting {
 	case "keys":
-		r.keys, err = p.prefixesOf(n)
+		r.keys, err = prefixesOf(n)
 		return err
 	case "watch":
-		r.watch, err = p.prefixesOf(n)
+		r.watch, err = prefixesOf(n)
 		return err
 	}
 	if !slices.Contains(fields, setting) {
-		return yamlwalk.ErrorAt(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
+		return yamlmap.ErrorAt(n, "an account has no setting %.80q: want %s", field.Name, strings.Join(fields, ", "))
 	}
 	if !isText(n) {
-		return yamlwalk.ErrorAt(field, "%s takes a single value", field.Value)
+		return yamlmap.ErrorAt(n, "%s takes a single value", field.Name)
 	}
 	switch setting {
 	case "secret-file":
 		e.secretFile = n.Value
-		err = p.claim(e.name, field)
+		err = p.claim(e.name, n)
 	case "certificate":
 		e.certificate = n.Value
-		err = p.claim(e.name, field)
+		err = p.claim(e.name, n)
 		if !p.certificates {
 			err = errors.New("clients show no certificate without --tls-client-ca")
 		}
@@ -170,7 +172,7 @@ func (p *parser) set(e *entry, setting string, field, n *yaml.Node) (err error) 
 		r.MaxHold, err = durationOf(n.Value, time.Second, "1s")
 	}
 	if err != nil {
-		return yamlwalk.ErrorAt(field, "%s: %w", field.Value, err)
+		return yamlmap.ErrorAt(n, "%s: %w", field.Name, err)
 	}
 	return nil
 }
@@ -192,26 +194,22 @@ func isText(n *yaml.Node) bool {
 }
 
 // prefixesOf reads a list, or a single prefix. No value is an empty list, as templates write it.
-func (p *parser) prefixesOf(n *yaml.Node) (prefixes, error) {
+func prefixesOf(n *yaml.Node) (prefixes, error) {
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Style&yaml.TaggedStyle == 0 {
 		return nil, nil
 	}
-	list := yamlwalk.ItemsOf(n)
+	list := yamlmap.Items(n)
 	if len(list) > maxPrefixes {
-		return nil, yamlwalk.ErrorAt(n, "a list has at most %d prefixes", maxPrefixes)
+		return nil, yamlmap.ErrorAt(n, "a list has at most %d prefixes", maxPrefixes)
 	}
 	var all []string
-	for _, item := range list {
-		prefix, err := p.Visit(item)
-		if err != nil {
-			return nil, err
-		}
+	for _, prefix := range list {
 		if !isText(prefix) {
-			return nil, yamlwalk.ErrorAt(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
+			return nil, yamlmap.ErrorAt(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
 		}
-		err = CheckPrefix(prefix.Value, "[billing/, reports/], with the brackets")
+		err := CheckPrefix(prefix.Value, "[billing/, reports/], with the brackets")
 		if err != nil {
-			return nil, yamlwalk.ErrorAt(prefix, "%w", err)
+			return nil, yamlmap.ErrorAt(prefix, "%w", err)
 		}
 		all = append(all, prefix.Value)
 	}

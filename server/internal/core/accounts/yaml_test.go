@@ -47,17 +47,25 @@ func TestAliasAsName(t *testing.T) {
 	}
 }
 
-// Each account gets a template once, however often and however deeply it merges that template.
-func TestDeepMergesTakeLinearTime(t *testing.T) {
+// The decoder takes these names for a null and a number, unless it is told that they are text.
+func TestNamesAreText(t *testing.T) {
+	r := NewRegistry()
+	load(t, r, "null: {secret-file: x, keys: a/}\n7: {secret-file: y, keys: b/}\n<<: {7: {secret-file: z, keys: c/}}")
+	if r.BySecret([]byte("x")) == nil || r.BySecret([]byte("y")) == nil || r.BySecret([]byte("z")) != nil {
+		t.Error("want the accounts null and 7, and not the merged account that 7 overrides")
+	}
+}
+
+// Written out, this file would have 10^100 settings.
+func TestDeepMergesAreRefused(t *testing.T) {
 	var text strings.Builder
 	text.WriteString(".0: &m0 {max-held: 1, keys: k/}\n")
 	for i := range 100 {
 		fmt.Fprintf(&text, ".%d: &m%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
 	}
-	got := load(t, NewRegistry(), text.String()+"a: {<<: *m100, secret-file: x}\nb: {<<: *m100, secret-file: y}")
-	want := load(t, NewRegistry(), "a: {max-held: 1, keys: k/, secret-file: x}\nb: {max-held: 1, keys: k/, secret-file: y}")
-	if got.digest != want.digest {
-		t.Errorf("the accounts %q have %+v, want %+v", got.names, got.rules, want.rules)
+	_, err := ParseList([]byte(text.String()+"a: {<<: *m100, secret-file: x}"), true)
+	if err == nil || !strings.Contains(err.Error(), "line 7: with its aliases written out") {
+		t.Errorf("the error is %v", err)
 	}
 }
 
@@ -71,11 +79,11 @@ func TestWrongMerges(t *testing.T) {
 	for text, want := range map[string]string{
 		a + "b: {<<: *a, keys: b/}":           "line 1: secret-file: both a and b",
 		a + "b: *a":                           "line 1: secret-file: both a and b",
-		a + "b: {<<: defaults}":               "line 2: want after << an alias",
-		a + "b: {<<: }":                       "line 2: want after << an alias",
+		a + "b: {<<: defaults}":               "line 2: yaml: map merge requires map",
+		a + "b: {<<: }":                       "line 2: yaml: map merge requires map",
 		a + "b: {<<: *a,\n <<: *a}":           "line 3: << is in line 2 already",
 		a + "b: {'<<': *a}":                   `no setting "<<"`,
-		a + "b: &b {<<: *b}":                  "merge itself",
+		a + "b: &b {<<: *b}":                  "line 2: the alias *b is inside its own value",
 		a + ".b: {secret-file: y, keys: b/}":  "line 2: \".b\" begins with a dot",
 		".d: &d {max-hald: 1}\na: {<<: *d}":   `line 1: an account has no setting "max-hald"`,
 		".d: &d {max-hold: 1}\na: {<<: *d}":   `line 1: max-hold: want a duration like 1h, at least 1s`,

@@ -5,7 +5,6 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/settings/userfile"
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
@@ -115,7 +113,7 @@ func (c *Certs) Leaf() *x509.Certificate { return c.now.Load().leaf }
 func (c *Certs) Warnings() []string { return c.now.Load().warnings }
 
 func (f *Files) load(now time.Time) (*loaded, error) {
-	cert, err := userfile.KeyPair(f.Cert, f.Key)
+	cert, err := readKeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert %s, --tls-key %s: %w", f.Cert, f.Key, err)
 	}
@@ -237,38 +235,4 @@ func (f *Files) checkPeers(cert *tls.Certificate, clientCA, ca *x509.CertPool) e
 		return fmt.Errorf("--tls-cert %s: peers that this node dials would refuse this certificate: %w; it must be valid for servers and clients, and its authority must be in --tls-client-ca", f.Cert, err)
 	}
 	return nil
-}
-
-// readPool reads all certificates of a file. One that can't be read is an error, as its clients
-// would be refused later.
-func readPool(flag, name string) (pool *x509.CertPool, all []*x509.Certificate, err error) {
-	rest, err := userfile.PEM(name)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", flag, err)
-	}
-	if n := userfile.Malformed(rest); n > 0 {
-		return nil, nil, fmt.Errorf("%s %s: block %d is malformed: it is cut off, indented or damaged; restore or remove it", flag, name, n)
-	}
-	pool = x509.NewCertPool()
-	for count := 1; ; count++ {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			if count == 1 {
-				return nil, nil, fmt.Errorf("%s %s has no certificate: it must be a PEM file with blocks that begin with -----BEGIN CERTIFICATE-----", flag, name)
-			}
-			if strings.Contains(string(rest), "-----BEGIN") {
-				return nil, nil, fmt.Errorf("%s %s: block %d is malformed", flag, name, count)
-			}
-			return pool, all, nil
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if block.Type != "CERTIFICATE" {
-			err = errors.New("it is a " + block.Type)
-		}
-		if err != nil {
-			return nil, nil, fmt.Errorf("%s %s: block %d is not a certificate: %w", flag, name, count, err)
-		}
-		pool.AddCert(cert)
-		all = append(all, cert)
-	}
 }

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,14 +29,17 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	ca := testca.New(t, "one")
 	one, two := read(ca.File), read(testca.New(t, "two").File)
 	for _, tt := range []struct{ name, text, wrong string }{
-		{"marks", mark + one + mark + two, ""},
-		{"CRLF", strings.ReplaceAll(one+two, "\n", "\r\n"), ""},
-		{"CR", strings.ReplaceAll(one+two, "\n", "\r"), ""},
-		{"joined", strings.TrimSpace(one) + mark + two, ""},
+		{"mark", mark + one + two, ""},
+		{"CRLF", mark + strings.ReplaceAll(one+two, "\n", "\r\n"), ""},
 		{"comments", "# one\n" + one + "subject=two\n" + two, ""},
-		{"cut off", one[:100] + "\n" + two, "block 1 is malformed"},
-		{"indented", one + "  " + two + one, "block 2 is malformed"},
-		{"UTF-16", "\xff\xfe-\x00", "is UTF-16"},
+		{"commented out", one + two + "# " + strings.ReplaceAll(one, "\n", "\n# "), ""},
+		{"CR", strings.ReplaceAll(one+two, "\n", "\r"), "LF or CRLF line ends"},
+		{"joined with marks", mark + one + mark + two, "1 of its 2 PEM blocks"},
+		{"joined without a line end", two + strings.TrimSpace(one) + two, "2 of its 3 PEM blocks"},
+		{"cut off", one[:100] + "\n" + two, "1 of its 2 PEM blocks"},
+		{"half written", one + two[:100], "1 of its 2 PEM blocks"},
+		{"indented", one + "  " + two + one, "1 of its 3 PEM blocks"},
+		{"UTF-16", "\xff\xfe-\x00", "saved as UTF-8"},
 	} {
 		_, all, err := readPool("--tls-ca", write(tt.text))
 		if tt.wrong == "" && len(all) != 2 || tt.wrong != "" && (err == nil || !strings.Contains(err.Error(), tt.wrong)) {
@@ -43,7 +47,21 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 		}
 	}
 	cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
-	if c := open(t, Files{Cert: write(mark + read(cert) + one), Key: write(mark + read(key))}); c.Leaf().Subject.CommonName != "node" {
+	windows := func(text string) string { return write(mark + strings.ReplaceAll(text, "\n", "\r\n")) }
+	files := Files{Cert: windows(read(cert) + one), Key: windows(read(key))}
+	c := open(t, files)
+	if c.Leaf().Subject.CommonName != "node" {
 		t.Errorf("the certificate is that of %s", c.Leaf().Subject)
+	}
+
+	// Without the end of its chain, clients would refuse the certificate.
+	next, nextKey := ca.Issue("next", []string{"127.0.0.1"}, nil)
+	err := cmp.Or(os.WriteFile(files.Cert, []byte(read(next)+one[:100]), 0o600), os.Rename(nextKey, files.Key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = c.Reload()
+	if err == nil || !strings.Contains(err.Error(), files.Cert+": 1 of its 2 PEM blocks") || c.Leaf().Subject.CommonName != "node" {
+		t.Errorf("a half-written chain gives the certificate of %s, and the error %v", c.Leaf().Subject, err)
 	}
 }

@@ -70,7 +70,7 @@ func (f *accountFiles) readList() Reloaded {
 	}
 	list, err := accounts.ParseList(raw, f.cfg.TLSClientCA != "")
 	if err != nil {
-		r.Err = fmt.Errorf("--accounts-file %s: %w", name, userfile.ExplainYAML(raw, err))
+		r.Err = fmt.Errorf("--accounts-file %s: %w", name, err)
 		return r
 	}
 	f.list = list

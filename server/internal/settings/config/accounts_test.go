@@ -32,9 +32,9 @@ func TestWrongAccounts(t *testing.T) {
 	write := accountsDir(t)
 	for content, want := range map[string][]string{
 		"":                     {"is empty"},
-		"billing:\n\tkeys: a/": {"line 2 is indented with a tab"},
-		"# a\u00a0b\nbilling:\n\u00a0\u00a0keys: a/": {"line 3 has a no-break space"},
-		"```yaml\n" + billing:                        {"line 1 is the fence"},
+		"billing:\n\tkeys: a/": {"line 2", "look for a tab"},
+		"# a\u00a0b\nbilling:\n\u00a0\u00a0keys: a/": {"line 2", "settings of billing, indented"},
+		"```yaml\n" + billing:                        {"not a YAML file", "a line of ```"},
 		"- billing":                                  {"line 1", "name of an account"},
 		"billing: yes":                               {"line 1", "settings of billing"},
 		"my team:\n  keys: a/":                       {"line 1", "no name"},

@@ -30,8 +30,7 @@ var aliasSamples = map[string]string{
 	"<<: {listen: &me a:1, admin: b:1}\nadmin: *me":         "listen: a:1\nadmin: a:1",
 	"<<: [&a {admin: a:1}, {admin: b:1, http: c:1}, *a]":    "admin: a:1\nhttp: c:1",
 	"<<: [&a {admin: a:1}, {<<: *a, http: c:1}]\nhttp: d:1": "admin: a:1\nhttp: d:1",
-	"~: &me a:1\nlisten: *me":                               "listen: a:1",
-	"!!binary bGlzdGVu: a:1\n<<: [{}, {listen: b:1}]":       "listen: a:1",
+	"listen: a:1\n<<: [{}, {listen: b:1}]":                  "listen: a:1",
 	"---\n# no settings\n":                                  "# no settings",
 }
 
@@ -53,16 +52,14 @@ func TestAliasStandsForItsValue(t *testing.T) {
 }
 
 // Written out, this file would have 10^100 settings.
-func TestDeepMergesTakeLinearTime(t *testing.T) {
+func TestDeepMergesAreRefused(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("<<:\n- &m0 {admin: a:1}\n")
 	for i := range 100 {
 		fmt.Fprintf(&text, "- &m%d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
 	}
-	got, err := valuesOf(text.String())
-	if err != nil || !maps.Equal(got, map[string]string{"admin": "a:1"}) {
-		t.Errorf("the settings are %v, and the error is %v", got, err)
-	}
+	clean(t)
+	refused(t, []string{"--config", file(t, text.String())}, "line 8: with its aliases written out")
 }
 
 // An error names the line of the alias, because the value is right where it is written.
@@ -73,13 +70,16 @@ func TestWrongAliases(t *testing.T) {
 		"listen: &me 127.0.0.1:1\nmax-lease: *me":                 `but got "127.0.0.1:1"`,
 		"peers: &all [127.0.0.1:1]\nlisten: *all":                 `line 2: "listen" takes a single value`,
 		"audit-prefixes: &all [a]\npeers:\n- *all\n- 127.0.0.1:1": `line 3: "peers" takes an address in each line`,
-		"peers: &all [127.0.0.1:1, *all]":                         `line 1: "peers" takes an address in each line`,
+		"peers: &all [127.0.0.1:1, *all]":                         "line 1: the alias *all is inside its own value",
 		"state-dir: &name lisen\n*name : 127.0.0.1:1":             `line 2: there is no setting "lisen"`,
 		"listen: &name listen\n*name : 127.0.0.1:1":               `line 2: "listen" is in line 1 already`,
 		"listen: &me 127.0.0.1:1\npeers: *me #0, 127.0.0.1:2#1":   "these peers would be ignored",
-		"listen: &me 127.0.0.1:1\n<<: *me":                        "line 2: want after << an alias of settings",
+		"listen: &me 127.0.0.1:1\n<<: *me":                        "after <<, write an alias like *defaults",
 		"\n<<: {lisen: 127.0.0.1:1}":                              `line 2: there is no setting "lisen"`,
-		"&all {<<: *all}":                                         "line 1: an entry can't merge itself",
+		"&all {<<: *all}":                                         "line 1: the alias *all is inside its own value",
+		"&all {*all : 1}":                                         "line 1: the alias *all is inside its own value",
+		"\nlisten: {{ address }}":                                 "line 2: a name can't have braces",
+		"~: &me a:1\nlisten: *me":                                 `line 1: there is no setting "~"`,
 		"advertise: *me\nlisten: &me 127.0.0.1:1":                 "unknown anchor 'me'",
 		repeated: "line 2: with its aliases written out",
 	} {
@@ -99,7 +99,7 @@ func FuzzSettingsFile(f *testing.F) {
 			return
 		}
 		for name, node := range read.settings {
-			if node.Alias != nil || read.lines[name] == 0 {
+			if node.Alias != nil || node.Line == 0 {
 				t.Errorf("%q is still an alias, or has no line", name)
 			}
 			for _, item := range node.Content {

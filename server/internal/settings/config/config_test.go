@@ -272,6 +272,7 @@ func TestFileThatIsWrong(t *testing.T) {
 	for _, tt := range []struct{ content, want string }{
 		{"listen: 127.0.0.1:0\n\nmax-lese: 2h\n", `line 3: there is no setting "max-lese": did you mean max-lease?`},
 		{"z: 1\nb: 1\na: 1\n", `line 1: there is no setting "z"`},
+		{"{z: 1, b: 1, a: 1}\n", `line 1: there is no setting "z"`},
 		{"max_lese: 2h\n", `line 1: there is no setting "max_lese": did you mean max-lease?`},
 		{"Listn: 127.0.0.1:0\n", `line 1: there is no setting "Listn": did you mean listen?`},
 		{"STILE_LISTEN: 127.0.0.1:0\n", `line 1: there is no setting "STILE_LISTEN"`},
@@ -288,8 +289,8 @@ func TestFileThatIsWrong(t *testing.T) {
 		{"<<: {listen: a, listen: b}\n", `"listen" is in line 1 already`},
 		{"listen: [127.0.0.1:0, 127.0.0.1:1]\n", `line 1: "listen" takes a single value`},
 		{"listen:\n  host: a\n", `"listen" takes a single value`},
-		{"listen 127.0.0.1:0\n", "not a YAML file"},
-		{"- listen\n", "not a YAML file"},
+		{"listen 127.0.0.1:0\n", "line 1: want the name of a setting, a colon"},
+		{"- listen\n", "line 1: want the name of a setting, a colon"},
 		{"listen: \"127\n", "not a YAML file"},
 		{"config: x\n", `line 1: "config" can't be set in a file`},
 		{"force-new-cluster: true\n", `line 1: "force-new-cluster" can't be set in a file`},
@@ -592,22 +593,23 @@ func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) []
 	args := func(name string) []string { return append([]string{flag, name}, more...) }
 	long := strings.Repeat("s", protocol.MaxSecret)
 	good := map[string]string{
-		"open-sesame":     "open-sesame",
-		"open-sesame\n":   "open-sesame",
-		"open-sesame\r\n": "open-sesame",
-		"open-sesame\n\n": "open-sesame",
-		"\nopen-sesame":   "open-sesame",
-		" open-sesame":    "open-sesame",
-		"open-sesame \n":  "open-sesame",
-		"\xff\xfe":        "\xff\xfe",
-		long + "\n":       long,
+		"open-sesame":           "open-sesame",
+		"open-sesame\n":         "open-sesame",
+		"open-sesame\r\n":       "open-sesame",
+		"open-sesame\n\n":       "open-sesame",
+		"\nopen-sesame":         "open-sesame",
+		" open-sesame":          "open-sesame",
+		"\ufeffopen-sesame\r\n": "open-sesame",
+		"open-sesame \n":        "open-sesame",
+		"\xff\xfe":              "\xff\xfe",
+		long + "\n":             long,
 	}
 	bad := map[string]string{
 		"": "it is empty", "\n": "it is empty", "\r\n": "it is empty",
 		"open sesame\n": "line 1 has a space",
 		"tab\tbed":      "line 1 has", "nul\x00": "line 1 has", "del\x7f": "line 1 has", "two\rlines": "line 1 has", "open\nses ame\n": "line 2 has a space",
 		long + "s": "line 1 has 256 bytes", "three\nlines\nsesame\n": "it has 3 lines",
-		"\xef\xbb\xbfopen-sesame\n": "byte order mark", "\xff\xfes\x00e\x00": "UTF-16", "\xfe\xff\x00s\x00e": "UTF-16",
+		"\ufeffopen\n\ufeffsesame\n": "line 2 has", "\xff\xfes\x00e\x00": "saved as UTF-8", "\xfe\xff\x00s\x00e": "saved as UTF-8",
 	}
 	for content, want := range map[string]string{"open\nsesame\n": "open,sesame", "open\r\nsesame": "open,sesame", long + "\n" + long: long + "," + long} {
 		if most == 2 {
@@ -781,10 +783,10 @@ func TestOnlyTheFirstRepeatIsReported(t *testing.T) {
 			t.Errorf("after %q, the error is %.200q, want %q", before, err, want)
 		}
 	}
-	refused(t, []string{"--config", file(t, "?\n"+repeats)}, `line 2: there is no setting ""`)
+	refused(t, []string{"--config", file(t, "?\n"+repeats)}, `line 3: "max-lease" is in line 2 already`)
 	var names strings.Builder
-	for i := range maxSettings + 1 {
+	for i := range 20_001 {
 		fmt.Fprintf(&names, "name%d: 1\n", i)
 	}
-	refused(t, []string{"--config", file(t, names.String())}, "line 1001: there are more than 1000 settings")
+	refused(t, []string{"--config", file(t, names.String())}, "line 20001: there are more than 20000 entries")
 }

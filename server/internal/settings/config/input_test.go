@@ -62,10 +62,10 @@ func TestYAMLThatMeansSomethingElse(t *testing.T) {
 	clean(t)
 	for content, want := range map[string]string{
 		"\ufeff\r\n":                                    "is empty",
-		"listen: [::1]:5625\n":                          "put the value with [::1]:5625 in quotes",
-		"peers:\n- [::1]:5625\n":                        "put the value with [::1]:5625 in quotes",
-		"listen:\u00a0:1\nadmin: off\n":                 "line 1 has a no-break space",
-		"peers:\n\t- a:1\n":                             "line 2 is indented with a tab",
+		"listen: [::1]:5625\n":                          "an IPv6 address without quotes",
+		"peers:\n- [::1]:5625\n":                        "an IPv6 address without quotes",
+		"listen:\u00a0:1\nadmin: off\n":                 "a no-break space",
+		"peers:\n\t- a:1\n":                             "line 2: found character that cannot start any token; look for a tab",
 		"state-dir: !env DIR\n":                         "the YAML tag !env",
 		"peers: 127.0.0.1:5625 #0, 127.0.0.2:5625 #1\n": "these peers would be ignored",
 	} {

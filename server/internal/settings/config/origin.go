@@ -38,7 +38,7 @@ func (s *sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	if !ok || node.Kind == yaml.MappingNode { // Validate refuses that
 		return nil, nil
 	}
-	value, where := yamlValue(&node), fmt.Sprintf("%s, line %d", s.file.name, s.file.lines[flag.Name])
+	value, where := yamlValue(&node), fmt.Sprintf("%s, line %d", s.file.name, node.Line)
 	if isBlank(value) || node.Tag == "!!null" {
 		return nil, fmt.Errorf("%s: %q has no value: write one, or remove the line", where, flag.Name)
 	}
@@ -98,7 +98,7 @@ func (s *sources) environment(app *kong.Application) (counts, warnings []string)
 			shared = append(shared, env)
 		}
 		if node, ok := s.file.settings[flag.Name]; ok && yamlValue(&node) != value {
-			warnings = append(warnings, fmt.Sprintf("%s=%s in the environment overrides %s: %s (%s, line %d)", env, value, flag.Name, yamlValue(&node), s.file.name, s.file.lines[flag.Name]))
+			warnings = append(warnings, fmt.Sprintf("%s=%s in the environment overrides %s: %s (%s, line %d)", env, value, flag.Name, yamlValue(&node), s.file.name, node.Line))
 		}
 	}
 	// An environment that gives the node its own address was made for that node, as in a container of compose.yaml.

@@ -99,7 +99,7 @@ func secretsIn(file userfile.File, setting, name string, most int) ([][]byte, er
 	if wrong == nil {
 		return set, nil
 	}
-	want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters", protocol.MaxSecret)
+	want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8", protocol.MaxSecret)
 	if most > 1 {
 		want += ", and optionally a second one, which is accepted too, for changing the secret"
 	}

@@ -2,7 +2,7 @@ package config
 
 import (
 	"bytes"
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -13,19 +13,15 @@ import (
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/stile-lock/stile/server/internal/core/yamlmap"
 	"github.com/stile-lock/stile/server/internal/settings/userfile"
-	"github.com/stile-lock/stile/server/internal/settings/yamlwalk"
 )
 
 // yamlFile is a parsed settings file.
 type yamlFile struct {
 	name     string
-	settings map[string]yaml.Node // by flag name without the dashes
-	lines    map[string]int       // line numbers of the names
+	settings map[string]yaml.Node // by flag name without the dashes; each has the line of its name
 }
-
-// bareIPv6 matches an address in brackets that is not in quotes or in a comment.
-var bareIPv6 = regexp.MustCompile(`(?m)^[^#"'\n]*?(\[[0-9a-fA-F:.]+(%\w+)?\]:\d+)`)
 
 // readYAML reads a settings file.
 func readYAML(r io.Reader) (yamlFile, error) {
@@ -39,72 +35,35 @@ func readYAML(r io.Reader) (yamlFile, error) {
 	}
 	// A crash or a full disk can leave an empty file, and a node of a cluster would start
 	// alone. The error is temporary because the file may be being written.
-	if len(bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("\ufeff")))) == 0 {
+	if len(bytes.TrimSpace(raw)) == 0 {
 		return f, Temporary{fmt.Errorf("%s is empty: restore it, or leave --config out", f.name)}
 	}
-	dec := yaml.NewDecoder(bytes.NewReader(raw))
-	var doc yaml.Node
-	err = dec.Decode(&doc)
-	if errors.Is(err, io.EOF) {
-		return f, nil // nothing but comments
-	}
-	if err == nil {
-		err = f.readSettings(doc.Content[0])
-		if err != nil && doc.Content[0].Kind == yaml.MappingNode {
-			return f, fmt.Errorf("%s, %w", f.name, err)
-		}
-	}
+	f.settings, err = settingsIn(raw)
 	if err != nil {
-		err = userfile.ExplainYAML(raw, err)
-	}
-	if addr := bareIPv6.FindSubmatch(raw); err != nil && addr != nil {
-		err = fmt.Errorf("%w; YAML takes brackets for a list, so put the value with %s in quotes", err, addr[1])
-	}
-	if err != nil {
-		return f, fmt.Errorf("%s is not a YAML file of `setting: value` lines: %w", f.name, err)
-	}
-	// The decoder would ignore a second document.
-	var more yaml.Node
-	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
-		return f, fmt.Errorf("%s has more than one YAML document: settings after a line `---` would be ignored", f.name)
+		return f, fmt.Errorf("%s: %w", f.name, err)
 	}
 	return f, nil
 }
 
-// maxSettings is far more than a node has.
-const maxSettings = 1000
-
-// readSettings takes the settings from the top of a document. No alias is left in a value or in the items of a list,
+// settingsIn returns the settings of a file. No alias is left in a value or in the items of a list,
 // and validate refuses whatever is nested more deeply.
-func (f *yamlFile) readSettings(top *yaml.Node) error {
-	f.settings, f.lines = map[string]yaml.Node{}, map[string]int{}
-	if isNull(top) {
-		return nil // a line `---`, and comments
+func settingsIn(text []byte) (map[string]yaml.Node, error) {
+	top, err := yamlmap.Parse(text)
+	if err != nil {
+		return nil, err
 	}
-	var walker yamlwalk.Walker
-	return walker.EachPair(top, "the name of a setting, a colon, a space and a value", func(name, value *yaml.Node) (err error) {
-		if isNull(name) {
-			return nil // earlier releases ignore such an entry
+	settings := map[string]yaml.Node{}
+	if top == nil || isNull(top) {
+		return settings, nil // nothing but comments, and perhaps a line `---`
+	}
+	entries, err := yamlmap.Entries(top, "the name of a setting, a colon, a space and a value")
+	for _, e := range entries {
+		if e.Value.Kind == yaml.SequenceNode {
+			e.Value.Content = yamlmap.Items(e.Value)
 		}
-		if len(f.settings) == maxSettings {
-			return yamlwalk.ErrorAt(name, "there are more than %d settings: give the right file", maxSettings)
-		}
-		for i, item := range value.Content {
-			value.Content[i], err = walker.Visit(item)
-			if err != nil {
-				return err
-			}
-		}
-		setting := name.Value
-		if name.Tag == "!!binary" {
-			_ = name.Decode(&setting) // validate refuses a name that is not base64
-		}
-		_, isGiven := f.settings[setting] // the walker compares names as they are written, not as they decode
-		if !isGiven {
-			f.settings[setting], f.lines[setting] = *value, name.Line
-		}
-		return nil
-	})
+		settings[e.Name] = *e.Value
+	}
+	return settings, err
 }
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
@@ -129,9 +88,12 @@ func notNested(key string, names []string) string {
 // validate refuses settings that no flag would accept.
 func (f yamlFile) validate(app *kong.Application) error {
 	names := slices.DeleteFunc(flagNames(app), func(name string) bool { return slices.Contains(notInFile, name) })
-	keys := slices.SortedFunc(maps.Keys(f.settings), func(a, b string) int { return f.lines[a] - f.lines[b] })
+	keys := slices.SortedFunc(maps.Keys(f.settings), func(a, b string) int {
+		return cmp.Or(f.settings[a].Line-f.settings[b].Line, f.settings[a].Column-f.settings[b].Column)
+	})
 	for _, key := range keys {
-		node, line := f.settings[key], f.lines[key]
+		node := f.settings[key]
+		line := node.Line
 		wrong := func(line int, format string, args ...any) error {
 			return fmt.Errorf("%s, line %d: "+format, append([]any{f.name, line}, args...)...)
 		}

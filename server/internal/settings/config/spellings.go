@@ -25,7 +25,7 @@ func (f yamlFile) respell(names []string) error {
 	for _, typed := range slices.Sorted(maps.Keys(f.settings)) {
 		name := spelling.Name(typed, names)
 		if typedAs[name] != "" {
-			return fmt.Errorf("%s, line %d: %q and %q are one setting: remove one of them", f.name, f.lines[typed], typed, typedAs[name])
+			return fmt.Errorf("%s, line %d: %q and %q are one setting: remove one of them", f.name, f.settings[typed].Line, typed, typedAs[name])
 		}
 		typedAs[name] = typed
 	}
@@ -33,7 +33,6 @@ func (f yamlFile) respell(names []string) error {
 		value := f.settings[typed]
 		delete(f.settings, typed)
 		f.settings[name] = value
-		f.lines[name] = f.lines[typed]
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package userfile
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ const (
 
 // File is the result of reading a file.
 type File struct {
-	Raw  []byte
+	Raw  []byte      // without a byte order mark
 	Info fs.FileInfo // of the file that was read; nil with an error
 	Path []string    // see pathTo; nil unless the name is that of a symbolic link
 	Err  error
@@ -53,7 +54,7 @@ func readAtMost(r io.Reader, name string, limit int) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	switch {
 	case len(raw) <= limit:
-		return raw, err
+		return bytes.TrimPrefix(raw, byteOrderMark), err
 	case limit < 1<<20:
 		return nil, fmt.Errorf("%s has more than %d KiB: give the right file", name, limit>>10)
 	}
