@@ -101,10 +101,8 @@ case $tier in alone | together | slow | all | "$certify")
     # shellcheck disable=SC2086 # one or two words
     [[ " $* " != *" $flags "* ]] || go build $flags -o "$TEST_PROGRAMS/$flags/" ./server/cmd/stiled
   done
-  # Built here, the releases take no processor from tests that depend on time.
-  if [ "$tier" != "$certify" ]; then
-    for release in $(.ci/released --sample); do .ci/released "$release" >/dev/null; done
-  fi
+  # Built here, the latest release takes no processor from tests that depend on time.
+  [ "$tier" = "$certify" ] || .ci/released >/dev/null
   ;;
 esac
 

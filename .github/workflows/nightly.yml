@@ -1,4 +1,4 @@
-# Fuzzing, the long matrices, Kubernetes, the tests of the releases, known vulnerabilities, and many seeds of the simulator and of the fault test.
+# Fuzzing, the long matrices, Kubernetes, known vulnerabilities, and many seeds of the simulator and of the fault test.
 name: nightly
 on:
   schedule:
@@ -88,35 +88,6 @@ jobs:
         with:
           name: fault-logs-${{matrix.seeds}}-seeds
           path: /tmp/stile-faults-*
-  released-tests:
-    runs-on: ubuntu-24.04
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          fetch-depth: 0
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
-        with:
-          node-version: "20"
-      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
-        with:
-          distribution: temurin
-          java-version: "17"
-      - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
-        with:
-          toolchain: "1.95.0"
-      - run: make test-deps
-      - run: make released-tests
-      # The checks of each change build only a sample of the releases.
-      - run: make installs test-slow
-        env:
-          ALL_RELEASES: "true"
   # The Python client relies on private parts of CPython, Django and SQLAlchemy.
   python-versions:
     runs-on: ubuntu-24.04

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/releases"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -192,38 +191,21 @@ func TestForwardingWithoutAMajority(t *testing.T) {
 	closed(t, conn)
 }
 
-// The third release accepts no forwarded connections.
-func TestForwardingToTheThirdRelease(t *testing.T) {
-	t.Parallel()
-	c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: map[int]string{2: freeAddr(t, balancerIP)}}
-	c.Node(1).Binary = released(t, thirdRelease, "stiled")
-	c.cluster.start(1)
-	c.start(2)
-	c.settled(1)
-	conn := c.dialForward(2)
-	answers(t, conn, "A k 0 60", "E A k no-active this node can't forward")
-	ok(t, conn.Send("A k 0 60"))
-	closed(t, conn)
-	until(t, "the log says what to do", func() bool { return c.Node(2).Said("upgrade that node") })
-}
-
 // During a rolling upgrade behind one address, each release forwards to the other.
 func TestForwardingBetweenTheLastReleaseAndThisOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range releases.Sample(fourthRelease) {
-		for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
-			t.Run(release+"/"+name, func(t *testing.T) {
-				t.Parallel()
-				forward := map[int]string{1: freeAddr(t, balancerIP), 2: freeAddr(t, balancerIP)}
-				c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: forward}
-				c.Node(old).Binary = released(t, release, "stiled")
-				c.start(1)
-				c.start(2)
-				c.settled(1)
-				answers(t, c.dialForward(2), "A k 0 600", "A k ")
-				answers(t, c.dial(1), "A k -1 600", "T k")
-			})
-		}
+	for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			forward := map[int]string{1: freeAddr(t, balancerIP), 2: freeAddr(t, balancerIP)}
+			c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: forward}
+			c.Node(old).Binary = released(t, "stiled")
+			c.start(1)
+			c.start(2)
+			c.settled(1)
+			answers(t, c.dialForward(2), "A k 0 600", "A k ")
+			answers(t, c.dial(1), "A k -1 600", "T k")
+		})
 	}
 }
 

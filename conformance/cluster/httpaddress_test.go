@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/releases"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -170,18 +169,16 @@ func TestOnlyNodesTellAddressesWithoutAClusterSecret(t *testing.T) {
 // A released node answers the ping with the caller's address like any other.
 func TestHTTPThroughAStandbyOfAReleasedNode(t *testing.T) {
 	t.Parallel()
-	for _, release := range releases.Sample(thirdRelease) {
-		audit := filepath.Join(t.TempDir(), "audit")
-		c := newCluster(t, 2, false, "--audit-log", audit, longTimeout)
-		c.Node(1).Binary = released(t, release, "stiled")
-		w := c.startWeb(nil)
-		grant, _ := w.insist(t.Context(), 1, "POST", "k?lease=60", "")
-		end := w.ask(t.Context(), 1, "DELETE", fmt.Sprint("k?token=", grant.Token), "")
-		c.stop(1)
-		lines, err := os.ReadFile(audit)
-		ok(t, err)
-		if end.Status != http.StatusOK || strings.Contains(string(lines), "refusal") {
-			t.Errorf("%s: the release gets %+v, and the audit log has:\n%s", release, end, lines)
-		}
+	audit := filepath.Join(t.TempDir(), "audit")
+	c := newCluster(t, 2, false, "--audit-log", audit, longTimeout)
+	c.Node(1).Binary = released(t, "stiled")
+	w := c.startWeb(nil)
+	grant, _ := w.insist(t.Context(), 1, "POST", "k?lease=60", "")
+	end := w.ask(t.Context(), 1, "DELETE", fmt.Sprint("k?token=", grant.Token), "")
+	c.stop(1)
+	lines, err := os.ReadFile(audit)
+	ok(t, err)
+	if end.Status != http.StatusOK || strings.Contains(string(lines), "refusal") {
+		t.Errorf("the release gets %+v, and the audit log has:\n%s", end, lines)
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/need"
-	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // manualURL is the node in the manual's examples.
@@ -88,12 +87,9 @@ func TestHTTPExamples(t *testing.T) {
 	var running sync.WaitGroup
 	for language, phrase := range map[string]string{"php": "<?php", "ruby": "do |token|"} {
 		running.Go(prepare(language, examples[language], steps))
-		// Programs have copied the recipes of the releases.
-		for _, release := range releases.Sample(thirdRelease) {
-			oldPage := filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md")
-			old := recipe(t, oldPage, phrase)
-			running.Go(prepare(language, strings.ReplaceAll(old, "orders/42", "orders/"+release), steps))
-		}
+		// Programs have copied the recipes of the latest release.
+		old := recipe(t, filepath.Join(releasedFiles(t), "docs", "http.md"), phrase)
+		running.Go(prepare(language, strings.ReplaceAll(old, "orders/42", "orders/released"), steps))
 	}
 	running.Wait()
 	if held := c.status(1).Held; held != 0 {

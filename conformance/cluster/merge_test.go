@@ -54,20 +54,24 @@ func (c *cluster) restartAlone() {
 	c.active(1)
 }
 
-// The first node restarts with a late network. It gets the locks of an active peer, even if the first node itself runs
-// a release that can't merge, and those of a standby.
+// The first node restarts with a late network. It gets the locks of an active peer, and those of a
+// standby. Either node may run the latest release.
 func TestEmptyFirstNodeMerges(t *testing.T) {
 	t.Parallel()
 	const locks = 1000
-	for name, tt := range map[string]struct{ oldFirst, pausedPeer bool }{
+	for name, tt := range map[string]struct {
+		pausedPeer   bool
+		releasedNode int
+	}{
 		"an active peer":           {},
 		"a standby":                {pausedPeer: true},
-		"at a node of the release": {oldFirst: true},
+		"at a node of the release": {pausedPeer: true, releasedNode: 1},
+		"a standby of the release": {pausedPeer: true, releasedNode: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 2, true, "--replication=sync")
-			if tt.oldFirst {
-				c.Node(1).Binary = released(t, fourthRelease, "stiled")
+			if tt.releasedNode != 0 {
+				c.Node(tt.releasedNode).Binary = released(t, "stiled")
 			}
 			ok(t, c.StartAll())
 			c.settled(1)
@@ -85,23 +89,6 @@ func TestEmptyFirstNodeMerges(t *testing.T) {
 				t.Errorf("%d of %d locks are granted again", again, locks)
 			}
 		})
-	}
-}
-
-// A standby of an old release can't offer its table, so no client waits for that.
-func TestOldStandbyIsNotMerged(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 2, true)
-	c.Node(2).Binary = released(t, fourthRelease, "stiled")
-	ok(t, c.StartAll())
-	c.settled(1)
-	c.Node(2).Pause()
-	c.restartAlone()
-	c.Net.Heal()
-	c.Node(2).Resume()
-	c.settled(1)
-	if c.Node(1).Said("a standby may have locks") {
-		t.Error("the active node has asked for the table")
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/internal/programs"
+	"github.com/stile-lock/stile/conformance/releases"
 )
 
 // These tests ask the programs of the last release and of this commit for the names that other programs
@@ -86,7 +87,7 @@ func TestUpgradeKeepsFlagsAndVariables(t *testing.T) {
 	t.Parallel()
 	release, now := names{}, names{}
 	for _, program := range []string{"stiled", "stile", "stile-conformance", "stilevet"} {
-		release.addHelp(t, released(t, lastRelease, program))
+		release.addHelp(t, released(t, program))
 		now.addHelp(t, built(t, program))
 	}
 	for _, name := range []string{"stiled --peers", "stiled $STILE_PEERS", "stile lock -w", "stile lock --wait", "stile key-of --help", "stile-conformance client --testee", "stilevet -lostlock"} {
@@ -288,7 +289,7 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 	for _, mode := range []string{"sync", "quorum"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			old := newScene(t, released(t, lastRelease, "stiled"), released(t, lastRelease, "stile"), mode)
+			old := newScene(t, released(t, "stiled"), released(t, "stile"), mode)
 			old.names() // causes some, such as the fields of a broken lock
 			release, again := old.names(), old.names()
 			maps.DeleteFunc(release, func(name string, _ bool) bool { return !again[name] }) // of a passing state
@@ -335,7 +336,7 @@ func TestUpgradeKeepsRareFields(t *testing.T) {
 		}
 		return all
 	}
-	release := tags(filepath.Dir(filepath.Dir(released(t, lastRelease, "stiled"))))
+	release := tags(releasedFiles(t))
 	if gone := tags("../..").lacks(release); len(gone) > 0 || !release["server: handoff"] {
 		t.Errorf("of %d fields these are gone: %q", len(release), gone)
 	}
@@ -343,13 +344,13 @@ func TestUpgradeKeepsRareFields(t *testing.T) {
 
 func TestUpgradeKeepsExitStatuses(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{lastRelease, "HEAD"} {
+	for _, commit := range []string{releases.Latest(), "HEAD"} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			paths := map[string]string{}
 			for _, name := range []string{"stiled", "stile", "stile-conformance"} {
-				if commit == lastRelease {
-					paths[name] = released(t, commit, name)
+				if commit != "HEAD" {
+					paths[name] = released(t, name)
 				} else {
 					paths[name] = built(t, name)
 				}

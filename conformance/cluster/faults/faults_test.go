@@ -26,7 +26,6 @@ var (
 	onlyFaults   = flag.String("faults", "", "cause only these faults, separated by commas")
 	long         = flag.Bool("long", false, "also run the clusters and the faults that take long")
 	stiledFlag   = flag.String("stiled", "", "the program under test, instead of the one in this checkout")
-	stileFlag    = flag.String("stile", "", "the command stile, instead of the one in this checkout")
 	keepIn       = flag.String("keep", os.TempDir(), "the directory in which a failed run leaves its logs")
 	testees      = map[string]string{} // the commands, by language
 )
@@ -114,10 +113,7 @@ func TestFaults(t *testing.T) {
 
 func newPlan(t *testing.T) plan {
 	t.Helper()
-	p := plan{Stile: *stileFlag, Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
-	if p.Stile == "" {
-		p.Stile = build(t, "tools/cmd/stile")
-	}
+	p := plan{Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
 	for language, command := range testees {
 		p.Testees[language] = "cd ../../.. && exec " + command
 	}

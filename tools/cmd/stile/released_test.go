@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,17 +16,16 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
-	"github.com/stile-lock/stile/conformance/releases"
 )
 
-// programsOf returns the directory with the programs of a released commit.
-func programsOf(t *testing.T, commit string) string {
+// releasedPrograms returns the directory with the programs of the latest release.
+func releasedPrograms(t *testing.T) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "../../../.ci/released", commit)
+	cmd := exec.CommandContext(t.Context(), "../../../.ci/released")
 	cmd.Stderr = os.Stderr
 	dir, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("building %s: %v", commit, err)
+		t.Fatalf("building the latest release: %v", err)
 	}
 	return filepath.Join(strings.TrimSpace(string(dir)), "bin")
 }
@@ -55,22 +53,13 @@ func nodesOf(t *testing.T, program string, size int) []string {
 	return append(cleanEnv(), "STILE_ADDRS="+peers, "STILE_ADMIN_ADDRS="+strings.Join(admins, ","))
 }
 
-// Today's stile operates the nodes of each release, and the stile of each release today's nodes.
+// Today's stile operates the nodes of the latest release, and the stile of that release today's nodes.
 func TestAcrossReleases(t *testing.T) {
-	type pair struct{ name, stile, stiled, version string }
-	const anyVersion = `[1-9]\d*`
-	pairs := []pair{{"today", stile, stiled, anyVersion}}
-	for _, commit := range releases.Sample("37bce33") {
-		programs, version := programsOf(t, commit), releases.ClusterVersion(commit)
-		oldNodes := pair{"nodes of " + commit, stile, programs + "/stiled", fmt.Sprint(version)}
-		oldStile := pair{"stile of " + commit, programs + "/stile", stiled, anyVersion}
-		if version == 0 {
-			oldNodes.version = "unknown"
-		}
-		if version <= 1 {
-			oldStile.version = "" // It prints none.
-		}
-		pairs = append(pairs, oldNodes, oldStile)
+	programs := releasedPrograms(t)
+	pairs := []struct{ name, stile, stiled string }{
+		{"today", stile, stiled},
+		{"released nodes", stile, programs + "/stiled"},
+		{"released stile", programs + "/stile", stiled},
 	}
 	for _, c := range pairs {
 		for _, size := range []int{1, 2} {
@@ -100,36 +89,15 @@ func TestAcrossReleases(t *testing.T) {
 						last = fmt.Sprintf("%v:\n%s", err, out)
 					}
 				}
-				want := []string{`active +served +yes +\d+`}
+				want := []string{`active +served +yes +\d+`, `Cluster version: [1-9]`}
 				if size > 1 {
 					want = append(want, `standby +yes +yes +0`, `is standby: \w`)
-				}
-				if c.version != "" {
-					want = append(want, "Cluster version: "+c.version)
 				}
 				t.Logf("%s", shows("status", want...))
 				shows("acquire door --name porter --lease 10m")
 				shows("keys", `door +\d+ +porter`)
-				if c.stile != stile {
-					return
-				}
 				shows("keys --json", `"holders": 1`)
-				var status struct {
-					Nodes []struct {
-						Status struct {
-							Cluster struct {
-								Reason, Why string
-								Peers       []struct{ Reachable, Reached bool }
-							}
-						}
-					}
-				}
-				if err := json.Unmarshal(shows("status --json", `"keeps"`), &status); err != nil {
-					t.Fatal(err)
-				}
-				if got := status.Nodes[0].Status.Cluster; got.Why != got.Reason || size > 1 && (got.Why == "" || !got.Peers[0].Reached || !got.Peers[0].Reachable) {
-					t.Errorf("the old and new fields: %+v", got)
-				}
+				shows("status --json", `"renewals"`, `"reason": "\w`)
 			})
 		}
 	}

@@ -158,19 +158,12 @@ func TestWithoutQuorum(t *testing.T) {
 
 func TestUpgradeOfChart(t *testing.T) {
 	n := newNamespace(t)
-	ways := []string{"list=" + n.nodes("")}
-	if *release == "27520dbd" {
-		// That release has no chart, and no port for the Service.
-		n.upgrade(n.imageValues(*releasedImage), "service.enabled=false")
-	} else {
-		n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set-string="+n.imageValues(*releasedImage))
-		n.wantCluster(3)
-		ways = append(ways, "service=stile")
-	}
-	c := n.startClients(clientSecret, ways...)
+	n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set-string="+n.imageValues(*releasedImage))
+	n.wantCluster(3)
+	c := n.startClients(clientSecret, "list="+n.nodes(""), "service=stile")
 	secrets := n.get("secret/stile", ".data")
-	c.during("the upgrade from "+*release, func() {
-		n.upgrade(n.imageValues(*image), "service.enabled=true", "existingSecret=stile")
+	c.during("the upgrade from the latest release", func() {
+		n.upgrade(n.imageValues(*image), "existingSecret=stile")
 		n.wantCluster(3)
 	})
 	n.kubectl("exec", "stile-1", "--", "stile", "acquire", "through-the-service", "--addrs=stile")

@@ -23,10 +23,10 @@ func (n namespace) applyOverlay(dir, image string) {
 	n.awaitRollout()
 }
 
-// releasedFiles returns the directory with the deployment files of the release.
+// releasedFiles returns the directory with the deployment files of the latest release.
 func (n namespace) releasedFiles() string {
 	n.Helper()
-	dir, err := exec.CommandContext(n.Context(), root+"/.ci/released", *release).Output()
+	dir, err := exec.CommandContext(n.Context(), root+"/.ci/released").Output()
 	n.must(err)
 	return strings.TrimSpace(string(dir)) + "/server/deploy"
 }
@@ -46,7 +46,7 @@ func TestUpgradeOfManifests(t *testing.T) {
 	// With the manifests a node's address changes, so the manual asks for a JVM without a cache of names.
 	variables := map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "JAVA_TOOL_OPTIONS": "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"}
 	c := n.startClients(variables, "list="+n.nodes(".stile"))
-	c.during("the upgrade from "+*release, func() {
+	c.during("the upgrade from the latest release", func() {
 		n.applyOverlay("../../kubernetes-quorum", *image)
 		n.until(func() error {
 			_, err := n.try("", "kubectl", "exec", "stile-0", "--", "/stiled", "--check", "active")

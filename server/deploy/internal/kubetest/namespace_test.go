@@ -10,14 +10,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/stile-lock/stile/conformance/releases"
 )
 
 var (
 	image         = flag.String("image", "", "the image of this checkout, as REPOSITORY:TAG")
-	release       = flag.String("release", releases.Latest(), "the released commit from which the upgrades start")
-	releasedImage = flag.String("released-image", "", "the image of that release, as REPOSITORY:TAG")
+	releasedImage = flag.String("released-image", "", "the image of the latest release, as REPOSITORY:TAG")
 	pythonImage   = flag.String("python-image", "python:3.11-slim", "an image with python3")
 	javaImage     = flag.String("java-image", "eclipse-temurin:17-jdk", "an image with a JDK")
 )
