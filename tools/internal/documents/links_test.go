@@ -42,22 +42,19 @@ func TestLinks(t *testing.T) {
 }
 
 // TestPagesAreListed checks that the README leads to each page of the manual, and
-// CONTRIBUTING.md to each of its internals. Only those who upgrade need the page on older releases,
-// and only old links need a page that has moved.
+// CONTRIBUTING.md to each of its internals. Only those who upgrade need the page on older releases.
 func TestPagesAreListed(t *testing.T) {
 	texts := documents(t)
 	delete(texts, olderReleases)
 	lists := map[string]string{"docs": "README.md", "docs/internals": "CONTRIBUTING.md"}
 	for path := range texts {
-		if list, ok := lists[filepath.Dir(path)]; ok && !hasMoved(texts[path]) && !strings.Contains(texts[list], "]("+path) {
+		if list, ok := lists[filepath.Dir(path)]; ok && !strings.Contains(texts[list], "]("+path) {
 			t.Errorf("%s has no link to %s", list, path)
 		}
 	}
 }
 
 const olderReleases = "docs/older-releases.md"
-
-func hasMoved(text string) bool { return strings.Contains(text, "\nThis page has moved to [") }
 
 // anchorOf returns the anchor that GitHub gives a heading.
 func anchorOf(heading string) string {

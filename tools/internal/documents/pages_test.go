@@ -1,7 +1,6 @@
 package documents
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,83 +15,46 @@ func userPages(t *testing.T) map[string]string {
 	return sources(t, "README.md", ":(glob)docs/*.md", "client/*README.md", "server/deploy/*README*.md", "tools/vet/README.md")
 }
 
-// releasedPages returns the paths of the Markdown files of a release.
-func releasedPages(t *testing.T, release string) []string {
-	t.Helper()
-	files := git(t, "ls-tree", "-r", "--name-only", release)
-	pages := regexp.MustCompile(`(?m)^.+\.md$`).FindAllString(files, -1)
-	if len(pages) < 20 {
-		t.Fatalf("release %s has only the pages %q", release, pages)
-	}
-	return pages
-}
-
-// Released programs, alerts and packages link to these pages.
-func TestReleasedPagesRemain(t *testing.T) {
-	for _, release := range releases.Since("27520dbd") {
-		for _, page := range releasedPages(t, release) {
-			_, err := os.Stat(page)
-			if err != nil {
-				t.Errorf("a page of release %s is gone. Keep it, with a link to its new place: %v", release, err)
-			}
-		}
-	}
-}
-
-// The site redirects such a page, and the browser keeps the anchor.
-func TestMovedPageKeepsItsAnchors(t *testing.T) {
-	texts := documents(t)
-	released := git(t, "show", "1e919b17:docs/one-address.md")
-	sections := regexp.MustCompile(`(?m)^## (.+)$`).FindAllStringSubmatch(released, -1)
-	if len(sections) == 0 {
-		t.Fatal("the released page has no sections")
-	}
-	for _, section := range sections {
-		for _, page := range []string{"docs/one-address.md", "docs/proxies.md"} {
-			if !hasAnchor(texts[page], anchorOf(section[1])) {
-				t.Errorf("%s has no anchor for the released section %q", page, section[1])
-			}
-		}
-	}
-}
-
-// printedAddresses are the sections of the manual to which released programs, charts and packages send their users.
-var printedAddresses = []string{
-	"docs/install.md#until-the-first-release",
-	// The chart and the plain manifests name these two by their titles.
+// composedAddresses are the addresses that programs and charts don't spell out, so that no search finds them.
+var composedAddresses = []string{
+	// The chart and the plain manifests name these sections by their titles.
 	"docs/kubernetes.md#changes-that-need-a-stop",
 	"docs/kubernetes.md#without-helm",
 	"server/deploy/helm/stile/README.md#without-helm",
+	// The alerts name these pages by their files.
+	"docs/cluster.md",
+	"docs/security.md",
 	// stilevet appends the name of an analyzer to the address of its page.
 	"tools/vet/README.md#deadrelease",
+	"tools/vet/README.md#deafdo",
+	"tools/vet/README.md#directive",
+	"tools/vet/README.md#droppederr",
 	"tools/vet/README.md#lostlock",
 	"tools/vet/README.md#unusedtoken",
 }
 
-func TestPrintedAddressesRemain(t *testing.T) {
-	texts := documents(t)
-	for _, address := range printedAddresses {
-		page, anchor, _ := strings.Cut(address, "#")
-		if !hasAnchor(texts[page], anchor) {
-			t.Errorf(`a release prints %s. Put <a id="%s"></a> where that page has the subject`, address, anchor)
-		}
+// printedAddresses returns the addresses of the manual in the programs of a commit, or without one, of this checkout.
+func printedAddresses(t *testing.T, commit ...string) []string {
+	t.Helper()
+	search := []string{"grep", "-IhoE", `/blob/main/[A-Za-z0-9/._-]+\.md(#[a-z0-9_-]+)?`}
+	found := git(t, slices.Concat(search, commit, []string{"--", ":!*.md", ":!*_test.go"})...)
+	addresses := strings.Fields(strings.ReplaceAll(found, "/blob/main/", ""))
+	if len(addresses) < 4 {
+		t.Errorf("only the addresses %q were found, but the test servers of four clients print one", addresses)
 	}
+	return addresses
 }
 
-// What today's programs print must remain too, once they are released.
-func TestPrintedAddressesAreListed(t *testing.T) {
-	printed := regexp.MustCompile(`/blob/main/(\S+\.md#[\w-]+)`)
-	found := 0
-	for path, text := range sources(t, ".", ":!*.md", ":!*_test.go") {
-		for _, m := range printed.FindAllStringSubmatch(text, -1) {
-			found++
-			if !slices.Contains(printedAddresses, m[1]) {
-				t.Errorf("%s prints %s. Add that address to printedAddresses", path, m[1])
-			}
+// A page or a section may go, unless a program of the latest release, or of today, sends its users there.
+func TestPrintedAddressesRemain(t *testing.T) {
+	texts := documents(t)
+	for _, address := range slices.Concat(composedAddresses, printedAddresses(t, releases.Latest()), printedAddresses(t)) {
+		page, anchor, _ := strings.Cut(address, "#")
+		if texts[page] == "" {
+			t.Errorf("a program prints %s. Keep that page", address)
+		} else if anchor != "" && !hasAnchor(texts[page], anchor) {
+			t.Errorf(`a program prints %s. Put <a id="%s"></a> where that page has the subject`, address, anchor)
 		}
-	}
-	if found < 4 {
-		t.Errorf("only %d addresses were found, but the test servers of four clients print one", found)
 	}
 }
 
@@ -106,7 +68,7 @@ func TestUserPagesNameNoCommit(t *testing.T) {
 		}
 		for _, word := range hex.FindAllString(text, -1) {
 			if strings.ContainsAny(word, "abcdef") && strings.Contains(commits, "\n"+word) {
-				t.Errorf("%s names the commit %s. Move that to docs/older-releases.md", path, word)
+				t.Errorf("%s names the commit %s. Only CHANGELOG.md may name one", path, word)
 			}
 		}
 	}
