@@ -206,3 +206,128 @@ func upgradeRolling(t *testing.T, mode string, order [3]int) {
 	c.tableHas(valued)
 	wantMarks(t, func() *rig.Conn { return c.dial(1) }, broken)
 }
+
+// startWithoutThirdNode runs the nodes 1 and 2 of the latest release. They stay at version 1 while node 3 is missing.
+func startWithoutThirdNode(t *testing.T, mode string) *cluster {
+	t.Helper()
+	c := releasedCluster(t, mode)
+	c.start(1)
+	c.start(2)
+	if mode == "quorum" {
+		// Only all nodes together found a quorum. The setting keeps the version from rising meanwhile.
+		c.start(3, "--max-cluster-version=1")
+		c.settled(1)
+		c.Node(3).Kill()
+	}
+	c.settled(1)
+	c.awaitVersion(1)
+	return c
+}
+
+// While a node is missing, the other two are upgraded and rolled back. The version rises when an upgraded node
+// becomes active, and the release can follow. No lock is lost, and the missing node can still join.
+func TestUpgradeWhileANodeIsMissing(t *testing.T) {
+	t.Parallel()
+	for _, mode := range allModes {
+		for _, order := range [][2]int{{1, 2}, {2, 1}} {
+			t.Run(fmt.Sprint(mode, order), func(t *testing.T) {
+				t.Parallel()
+				c := startWithoutThirdNode(t, mode)
+				old := c.Node(1).Binary
+				held := c.hold(1, 100, time.Hour)
+				for _, id := range order {
+					c.replace(id, stiled)
+					c.stillHeld(1, held)
+				}
+				valued := c.holdValues()
+				for _, id := range order {
+					c.replace(id, old)
+					c.stillHeld(1, held)
+					c.tableHas(valued)
+				}
+				c.start(3)
+				c.settled(1)
+				c.awaitVersion(releasedVersion)
+				c.released(1, held)
+			})
+		}
+	}
+}
+
+// pinnedTooLow holds a node of the latest release at a version that this commit does not speak.
+const pinnedTooLow = "--max-cluster-version=3"
+
+// If the upgraded nodes got ready through each other, the pinned node would be left alone with a table, and would
+// become a second active node. So the first upgraded node ends, and says what to do.
+func TestUpgradeBesideAPinnedNode(t *testing.T) {
+	t.Parallel()
+	for _, mode := range allModes {
+		for _, upgraded := range []int{1, 2} {
+			t.Run(fmt.Sprint(mode, "/", upgraded), func(t *testing.T) {
+				t.Parallel()
+				upgradeBesideAPinnedNode(t, mode, upgraded)
+			})
+		}
+	}
+}
+
+func upgradeBesideAPinnedNode(t *testing.T, mode string, upgraded int) {
+	c := releasedCluster(t, mode)
+	c.start(1)
+	c.start(2)
+	c.start(3, pinnedTooLow)
+	c.settled(1)
+	c.awaitVersion(3)
+	held := c.hold(1, 10, time.Hour)
+	c.settled(1)
+
+	c.stop(upgraded)
+	status, said, err := rig.Run(rig.Patience, stiled, c.Node(upgraded).Args()...)
+	hasServed := strings.Contains(said, "this node is active")
+	if status != 1 || !strings.Contains(said, "remove its --max-cluster-version") || hasServed {
+		t.Fatalf("the upgraded node ends with status %d, %v:\n%s", status, err, said)
+	}
+	// The upgraded node has not raised the version of the active node, so the pinned node still follows that node.
+	active := 3 - upgraded
+	c.settled(active)
+	c.awaitVersion(3)
+	c.stillHeld(active, held)
+	if c.Node(3).Said("this node is active") {
+		t.Error("the pinned node has become active")
+	}
+
+	c.stop(3)
+	status, said, err = rig.Run(rig.Patience, stiled, c.Node(3).Args(pinnedTooLow)...)
+	if status != 2 || !strings.Contains(said, "remove that setting") {
+		t.Fatalf("upgraded with its setting, the pinned node ends with status %d, %v:\n%s", status, err, said)
+	}
+	c.start(3)
+	c.Node(upgraded).Binary = stiled
+	c.start(upgraded)
+	c.settled(1)
+	c.atVersion(releasedVersion)
+	c.released(1, held)
+}
+
+// A pinned node that starts beside an active node of this commit stays out, and does not end that node.
+func TestUpgradeKeepsAPinnedNodeOut(t *testing.T) {
+	t.Parallel()
+	// For a failure timeout after its start, a node ends beside such a peer unless it is active.
+	c := newCluster(t, 2, false, "--failure-timeout=10s")
+	pinned := c.Node(2)
+	pinned.Binary = released(t, "stiled")
+	c.start(1)
+	c.active(1)
+	held := c.hold(1, 10, time.Hour)
+	c.start(2, pinnedTooLow)
+	for _, id := range []int{1, 2} {
+		until(t, fmt.Sprintf("node %d says why there is no cluster", id), func() bool {
+			return strings.Contains(c.status(id).Cluster.Peers[0].Problem, "remove its --max-cluster-version")
+		})
+	}
+	time.Sleep(time.Second) // beyond the startup timeout
+	if s := c.status(2); s.Ready || pinned.Said("this node is active") {
+		t.Errorf("the pinned node serves: %+v", s)
+	}
+	c.stillHeld(1, held)
+}
