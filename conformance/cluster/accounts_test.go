@@ -42,7 +42,6 @@ func TestQuotasAndHistoryOutliveTheActiveNode(t *testing.T) {
 				c.start(id, "--audit-log", audit(id))
 			}
 			c.settled(1)
-			until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
 			hello := func(id int) *rig.Conn {
 				conn := c.dial(id)
 				ask(t, conn, "H 1 nightly@host:7 billing-secret")

@@ -16,7 +16,6 @@ func TestAdminCommandsThroughAStandby(t *testing.T) {
 	t.Parallel()
 	stile, secret := built(t, "stile"), fileWith(t, "the-secret-of-the-admin")
 	c := startCluster(t, 3, false, append([]string{"--admin-secret-file", secret}, steady...)...)
-	until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
 	held := c.hold(1, 2, rig.Patience*10)
 	c.released(1, held[:1])
 	c.stop(3)

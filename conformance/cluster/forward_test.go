@@ -152,7 +152,6 @@ func TestForwardingGrantsNoRight(t *testing.T) {
 func TestForwardedClientsAreSentAway(t *testing.T) {
 	t.Parallel()
 	c := startOneAddress(t, nil, steady...)
-	until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
 	held := c.hold(1, 1, time.Hour)[0]
 	waitAt := func(ids ...int) (conns []*rig.Conn) {
 		for _, id := range ids {

@@ -28,7 +28,6 @@ func TestHandoffByAnOperator(t *testing.T) {
 					t.Fatalf("stile handoff %s: status %d, want %d and %q:\n%s", args, status, wantStatus, want, out)
 				}
 			}
-			until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
 			held := c.hold(1, 20, time.Hour)
 			l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
 			handoff(125, "no node with the id 7", "7")

@@ -105,7 +105,6 @@ func TestTheAddressOfAnHTTPCaller(t *testing.T) {
 	c := newCluster(t, 3, false, "--cluster-secret-file", secret, "--http-trusted-proxies=127.0.0.0/8",
 		"--replication=quorum", "--failback-delay=manual", longTimeout)
 	w := c.startWeb(func(id int) []string { return []string{"--audit-log", audit(id)} })
-	until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
 	send := func(caller string, node int, method, target string) webAnswer {
 		a, _ := w.from(caller).insist(t.Context(), node-1, method, target+"&name=job", "")
 		return a

@@ -15,7 +15,6 @@ import (
 
 // nodeStatus is what the test needs of /status, beyond rig.Status.
 type nodeStatus struct {
-	Version int `json:"cluster_version"`
 	Cluster struct {
 		InSync []int `json:"in_sync"`
 	}

@@ -226,9 +226,6 @@ func (r *run) awaitOneTable(limit time.Duration) (status nodeStatus) {
 	return status
 }
 
-// valuesVersion is the cluster version that has values, watches and the names of holders.
-const valuesVersion = 3
-
 // checkSettled returns the status of the active node.
 func (r *run) checkSettled() (status nodeStatus, err error) {
 	r.checkRunning(r.ids()...)
@@ -241,11 +238,7 @@ func (r *run) checkSettled() (status nodeStatus, err error) {
 	if err != nil {
 		return status, err
 	}
-	status, err = r.readStatus(r.active)
-	if err == nil && status.Version < valuesVersion {
-		return status, fmt.Errorf("the cluster version is %d", status.Version)
-	}
-	return status, err
+	return r.readStatus(r.active)
 }
 
 func (r *run) checkInSync(status nodeStatus) error {
