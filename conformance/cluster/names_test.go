@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -21,14 +22,61 @@ import (
 	"github.com/stile-lock/stile/conformance/releases"
 )
 
-// These tests ask the programs of the last release and of this commit for the names that other programs
-// may rely on. The lists may only grow.
+// These tests ask the programs of the latest release and of this commit for the names that other programs
+// may rely on. A name may go only with an upgrade step in the changelog.
 
-type names map[string]bool
+// names has what a program offers, by a description such as "stile lock --wait".
+type names map[string]offer
 
-// lacks returns the names that only the release has.
-func (now names) lacks(release names) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(release)), func(name string) bool { return now[name] })
+type offer struct {
+	inStep string // how an upgrade step names it
+	partOf string // the description of its command or metric, whose step covers it
+}
+
+func (all names) has(description string) bool { return all[description] != offer{} }
+
+// breaks returns what only the release has.
+func (now names) breaks(release names) []releases.Break {
+	var found []releases.Break
+	for _, description := range slices.Sorted(maps.Keys(release)) {
+		o := release[description]
+		if !now.has(description) && (o.partOf == "" || now.has(o.partOf)) {
+			found = append(found, releases.Break{Name: o.inStep, Change: "gone: " + description})
+		}
+	}
+	return found
+}
+
+// checkBreaks returns an error unless the changelog has a step for each break.
+func checkBreaks(t *testing.T, breaks []releases.Break) error {
+	t.Helper()
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	ok(t, err)
+	return releases.CheckBreaks(string(changelog), breaks)
+}
+
+// A step names the largest thing that has gone, and nothing of what is left.
+func TestUpgradeStepsNameWhatIsGone(t *testing.T) {
+	t.Parallel()
+	release, now := names{}, names{}
+	release.addMetrics("# TYPE stile_a counter\nstile_a{kind=\"x\"} 1\n" +
+		"# TYPE stile_b counter\nstile_b{kind=\"x\",how=\"x\"} 1\nstile_b{kind=\"y\",how=\"y\"} 1\n" +
+		"# TYPE stile_c histogram\nstile_c_bucket{le=\"1\"} 1\nstile_c_sum 1\n# TYPE stile_d gauge\nstile_d 1\n")
+	now.addMetrics("# TYPE stile_b counter\nstile_b{kind=\"x\",further=\"x\"} 1\n# TYPE stile_d counter\nstile_d 1\n")
+	release.addDocument(t, "/status", `{"peers": [{"id": 1, "fed": true}], "token": 1}`)
+	now.addDocument(t, "/status", `{"peers": [{"id": 1}], "token": "1"}`)
+	var got []string
+	for _, b := range now.breaks(release) {
+		got = append(got, b.Name)
+	}
+	slices.Sort(got)
+	want := []string{".fed", ".token", "stile_a", "stile_b{how}", `stile_b{kind="y"}`, "stile_c", "stile_d"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if checkBreaks(t, now.breaks(release)) == nil {
+		t.Error("breaks without a step are accepted")
+	}
 }
 
 // built returns the path of a program of this commit.
@@ -69,12 +117,17 @@ var (
 func (all names) addHelp(t *testing.T, program string, command ...string) {
 	t.Helper()
 	_, help := output(t, program, append(command, "--help")...)
-	at := strings.Join(append([]string{filepath.Base(program)}, command...), " ")
+	base := filepath.Base(program)
+	at := strings.Join(append([]string{base}, command...), " ")
+	all[at] = offer{inStep: at}
 	for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
-		all[at+" "+m[1]], all[at+" "+m[2]] = true, true
+		for _, flag := range slices.DeleteFunc(m[1:], func(flag string) bool { return flag == "" }) {
+			// Each command lists the flags of the whole program too.
+			all[at+" "+flag] = offer{inStep: cmp.Or(all[base+" "+flag].inStep, at+" "+flag), partOf: at}
+		}
 	}
 	for _, variable := range helpVariable.FindAllString(help, -1) {
-		all[at+" $"+variable] = true
+		all[at+" $"+variable] = offer{inStep: variable, partOf: at}
 	}
 	if _, commands, found := strings.Cut(help, "\nCommands:\n"); found && command == nil {
 		for _, m := range helpCommand.FindAllStringSubmatch(commands, -1) {
@@ -91,13 +144,11 @@ func TestUpgradeKeepsFlagsAndVariables(t *testing.T) {
 		now.addHelp(t, built(t, program))
 	}
 	for _, name := range []string{"stiled --peers", "stiled $STILE_PEERS", "stile lock -w", "stile lock --wait", "stile key-of --help", "stile-conformance client --testee", "stilevet -lostlock"} {
-		if !release[name] {
+		if !release.has(name) {
 			t.Fatalf("the help is not understood: it seems to lack %q", name)
 		}
 	}
-	if gone := now.lacks(release); len(gone) > 0 {
-		t.Errorf("these are gone: %q", gone)
-	}
+	ok(t, checkBreaks(t, now.breaks(release)))
 }
 
 // addJSON adds the path and the type of each value.
@@ -113,7 +164,8 @@ func (all names) addJSON(path string, value any) {
 			all.addJSON(path+"[]", v)
 		}
 	default:
-		all[fmt.Sprintf("%s: %T", path, value)] = true
+		field := strings.TrimRight(path[max(0, strings.LastIndexByte(path, '.')):], "[]")
+		all[fmt.Sprintf("%s: %T", path, value)] = offer{inStep: field}
 	}
 }
 
@@ -129,17 +181,23 @@ func (all names) addDocument(t *testing.T, from, text string) {
 // variable matches the values of labels that differ between two runs.
 var variable = regexp.MustCompile(`\b(version|commit|go)="[^"]*"`)
 
-// addMetrics adds each series, and the type of each metric.
+// addMetrics adds each metric with its type, and its series, labels and values of labels.
 func (all names) addMetrics(text string) {
+	var metric, declaration string
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "# TYPE stile_") {
-			all[strings.TrimSpace(line)] = true
+			metric, declaration = strings.Fields(line)[2], strings.TrimSpace(line)
+			all[declaration] = offer{inStep: metric}
 		} else if strings.HasPrefix(line, "stile_") {
 			series := strings.TrimSpace(variable.ReplaceAllString(line[:strings.LastIndexByte(line, ' ')], "$1"))
 			// A series may get further labels.
 			name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
-			for label := range strings.SplitSeq(labels, ",") {
-				all[name+"{"+label+"}"] = true
+			all[name] = offer{inStep: name, partOf: declaration}
+			for pair := range strings.FieldsFuncSeq(labels, func(r rune) bool { return r == ',' }) {
+				label, _, _ := strings.Cut(pair, "=")
+				withLabel, withValue := name+"{"+label+"}", name+"{"+pair+"}"
+				all[withValue] = offer{inStep: withValue, partOf: withLabel}
+				all[withLabel] = offer{inStep: withLabel, partOf: name}
 			}
 		}
 	}
@@ -166,7 +224,7 @@ func newScene(t *testing.T, node, stile, mode string) scene {
 	}
 	w := c.startWeb(nil)
 	w.secret = "node-secret"
-	until(t, "the cluster has soft breaks", func() bool { return c.versions(1).Version >= 4 && c.versions(2).Version >= 4 })
+	until(t, "the cluster has soft breaks", func() bool { return min(c.versions(1).Version, c.versions(2).Version) >= releasedVersion })
 	until(t, "all is well", func() bool { return c.status(2).Ready && len(c.status(1).Problems)+len(c.status(2).Problems) == 0 })
 	conn := c.dial(1)
 	ask(t, conn, "H 1 a-name node-secret")
@@ -209,7 +267,7 @@ func (s scene) names() names {
 		} {
 			from := fmt.Sprintf("node %d: GET %s", n.ID, route)
 			status, body := get(t, n, route)
-			all[fmt.Sprint(from, " is ", status)] = true
+			all[fmt.Sprint(from, " is ", status)] = offer{inStep: "GET " + route}
 			switch {
 			case route == "/metrics":
 				all.addMetrics(string(body))
@@ -242,6 +300,9 @@ func (s scene) names() names {
 	return all
 }
 
+// httpRoute matches a path of the HTTP port without its key and its parameters.
+var httpRoute = regexp.MustCompile(`^(/v1)?/\w+`)
+
 // addLocksOverHTTP adds the statuses and the JSON fields of the HTTP port (SPEC.md 18).
 func (s scene) addLocksOverHTTP(all names) {
 	type grant struct{ Token string }
@@ -257,7 +318,7 @@ func (s scene) addLocksOverHTTP(all names) {
 		body, err := io.ReadAll(resp.Body)
 		ok(s.t, errors.Join(err, resp.Body.Close()))
 		from := fmt.Sprint(method, " of ", what, " is ", resp.StatusCode)
-		all[from] = true
+		all[from] = offer{inStep: method + " " + httpRoute.FindString(path)}
 		if !strings.Contains(resp.Header.Get("Content-Type"), "json") {
 			return result
 		}
@@ -292,7 +353,7 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 			old := newScene(t, released(t, "stiled"), released(t, "stile"), mode)
 			old.names() // causes some, such as the fields of a broken lock
 			release, again := old.names(), old.names()
-			maps.DeleteFunc(release, func(name string, _ bool) bool { return !again[name] }) // of a passing state
+			maps.DeleteFunc(release, func(name string, _ offer) bool { return !again.has(name) }) // of a passing state
 			for _, name := range []string{
 				"node 1: GET /keys .keys[].waiters[].share: float64", `stile_grants_total{kind="queued"}`, "stile break .key: string",
 				"node 1: GET /history .grants[].account: string", `stile_account_refusals_total{code="over-quota"}`,
@@ -300,16 +361,16 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 				"node 1: GET /accounts .accounts[].max_hold_s: float64", "node 1: GET /keys .keys[].breaking: bool",
 				"stile break .soft: bool", "POST of a poll is 202", "DELETE of an acquire is 200",
 			} {
-				if !release[name] {
-					t.Fatalf("the answers are not understood: they seem to lack %q in %q", name, names{}.lacks(release))
+				if !release.has(name) {
+					t.Fatalf("the answers are not understood: they seem to lack %q in %q", name, slices.Sorted(maps.Keys(release)))
 				}
 			}
 			now, s := names{}, newScene(t, stiled, built(t, "stile"), mode)
-			if _, err := rig.Until(rig.Patience, "all names are there", func() (bool, error) {
+			if _, err := rig.Until(rig.Patience, "each name is there or has a step", func() (bool, error) {
 				maps.Copy(now, s.names())
-				return len(now.lacks(release)) == 0, nil
+				return checkBreaks(t, now.breaks(release)) == nil, nil
 			}); err != nil {
-				t.Errorf("these are gone: %q", now.lacks(release))
+				t.Error(checkBreaks(t, now.breaks(release)))
 			}
 		})
 	}
@@ -322,14 +383,15 @@ func TestUpgradeKeepsRareFields(t *testing.T) {
 	t.Parallel()
 	tags := func(root string) names {
 		all := names{}
-		for _, module := range []string{"server", "tools", "conformance"} {
+		// The command stile passes on the server's documents, so a field of either module may serve both.
+		for module, group := range map[string]string{"server": "node", "tools": "node", "conformance": "suite"} {
 			ok(t, filepath.WalkDir(filepath.Join(root, module), func(path string, _ os.DirEntry, err error) error {
 				if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 					return err
 				}
 				source, err := os.ReadFile(path)
 				for _, m := range jsonTag.FindAllSubmatch(source, -1) {
-					all[module+": "+string(m[1])] = true
+					all[group+": "+string(m[1])] = offer{inStep: "." + string(m[1])}
 				}
 				return err
 			}))
@@ -337,9 +399,10 @@ func TestUpgradeKeepsRareFields(t *testing.T) {
 		return all
 	}
 	release := tags(releasedFiles(t))
-	if gone := tags("../..").lacks(release); len(gone) > 0 || !release["server: handoff"] {
-		t.Errorf("of %d fields these are gone: %q", len(release), gone)
+	if !release.has("node: handoff") {
+		t.Fatalf("the sources are not understood: they seem to have only %d fields", len(release))
 	}
+	ok(t, checkBreaks(t, tags("../..").breaks(release)))
 }
 
 func TestUpgradeKeepsExitStatuses(t *testing.T) {
@@ -357,6 +420,7 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 			}
 			s := newScene(t, paths["stiled"], paths["stile"], "async")
 			closed := newCluster(t, 1, false).Node(1)
+			var breaks []releases.Break
 			for _, c := range []struct {
 				want int
 				line string
@@ -413,9 +477,14 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 					status, out = output(t, paths[words[0]], words[1:]...)
 				}
 				if status != c.want {
-					t.Errorf("%s: status %d, want %d\n%s", c.line, status, c.want, out)
+					name := fmt.Sprintf("%s %s: exit status %d", words[0], words[1], c.want)
+					breaks = append(breaks, releases.Break{Name: name, Change: fmt.Sprintf("%s ends with %d: %s", c.line, status, out)})
 				}
 			}
+			if commit != "HEAD" && len(breaks) > 0 {
+				t.Fatalf("the release has other statuses: %q", breaks)
+			}
+			ok(t, checkBreaks(t, breaks))
 		})
 	}
 }
