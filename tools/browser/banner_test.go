@@ -1,8 +1,16 @@
 package browser
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -78,13 +86,33 @@ func TestBannerOfAnAccount(t *testing.T) {
 	p.bannerIs(amber)
 }
 
+// withNewerPeer returns the address of a proxy, through which the node's peer seems to support cluster version 99.
+func withNewerPeer(t *testing.T, n *rig.Node) string {
+	t.Helper()
+	peerVersion := regexp.MustCompile(`(?s)("peers":.*?"max_cluster_version": ?)\d+`)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(&url.URL{Scheme: "http", Host: n.Admin})
+			r.Out.Header.Del("Accept-Encoding")
+		},
+		ModifyResponse: func(r *http.Response) error {
+			body, err := io.ReadAll(r.Body)
+			err = errors.Join(err, r.Body.Close())
+			r.Body = io.NopCloser(bytes.NewReader(peerVersion.ReplaceAll(body, []byte("${1}99"))))
+			r.Header.Del("Content-Length")
+			return err
+		},
+	})
+	t.Cleanup(proxy.Close)
+	return proxy.Listener.Addr().String()
+}
+
 func TestReleaseTakesOneLine(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, "--max-cluster-version=3")
-	c.Node(2).Kill()
-	ok(t, c.Node(2).Start("--max-cluster-version=4"))
-	p := open(t, newBrowser(t), c.Node(1).Admin, lightView())
-	p.shows("#nodes li:nth-child(2)", "Supports cluster version 4")
+	c := startCluster(t, 2)
+	admin := withNewerPeer(t, c.Node(1))
+	p := open(t, newBrowser(t), admin, lightView())
+	p.shows("#nodes li:nth-child(2)", "Supports cluster version 99")
 	if text := p.text("#nodes li:nth-child(1)"); strings.Contains(text, "Supports") {
 		t.Errorf("the version of the cluster is repeated: %s", text)
 	}

@@ -8,7 +8,7 @@ import (
 // What the page of a standby shows is that node's own, and says so once; that a
 // peer is lost and comes back, and that the role will go back to it, is said.
 func TestStandby(t *testing.T) {
-	c := startCluster(t, 2, "--failback-delay=manual", "--max-cluster-version=2") // which replicates no names
+	c := startCluster(t, 2, "--failback-delay=manual")
 	const key = "orders/42"
 	acquire(t, connect(t, c, "worker/0"), key)
 	for i := range 5 {
@@ -18,11 +18,8 @@ func TestStandby(t *testing.T) {
 	p.shows("#totals", "waiting 5", "connections to this node")
 	p.shows("#list li:first-child summary", key, "5 waiting", "held for")
 	p.shows("#keys-note", "from this node’s copy; the active node’s page knows more of the clients")
-	if summary := p.text("#list summary"); strings.Contains(summary, "known") || p.text("#list .chip") != "" {
-		t.Errorf("who has no name is named: %s", summary)
-	}
 	p.do(click("#list li:first-child summary"))
-	p.shows("#list .detail", "Held by see the active node’s page")
+	p.shows("#list .detail", "Held by worker/0")
 	p.shows("#list .queue", "waiting for", "no limit")
 	if line := p.text("#list .queue"); strings.Contains(line, "known") || eval[int](p, `document.querySelectorAll('#list .queue li').length`) != 5 {
 		t.Errorf("the line is %s", line)
@@ -40,8 +37,7 @@ func TestStandby(t *testing.T) {
 	if link := p.text("#nodes li:first-child"); strings.Contains(link, "dial") || strings.Contains(link, "->") || strings.Contains(link, "node 0") {
 		t.Errorf("the link is shown as %s", link)
 	}
-	// Those who wait have come here; the holder does when it renews its lease.
-	p.shows("#list li:first-child summary .line", "holder unknown", "worker/1", "and 1 more")
+	p.shows("#list li:first-child summary .line", "worker/0", "worker/1", "and 1 more")
 	p.picture("taken-over")
 
 	ok(t, c.Node(1).Start())
