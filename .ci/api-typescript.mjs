@@ -1,5 +1,5 @@
-// Prints the incompatible differences between two folders of api-extractor's models, one on each line. api-extractor itself
-// only says that an API has changed, and an addition is a change too.
+// Prints the incompatible differences between two folders of api-extractor's models, as lines "NAME: CHANGE".
+// api-extractor itself only says that an API has changed, and an addition is a change too.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -83,6 +83,15 @@ function compatible(old, now) {
 	);
 }
 
+/**
+ * The name has the form of TSDoc, such as stile-lock#Client.acquire.
+ * @type {(entry: string, item: Item, change: string) => void}
+ */
+function report(entry, item, change) {
+	const path = name(item).replace(/^.*!|:\w+$/g, "");
+	console.log(`${entry}#${path.replaceAll("#", ".")}: ${change}`);
+}
+
 /** @type {(entry: string, old: Item, now: Item) => void} */
 function compare(entry, old, now) {
 	const [before, after] = [old.members ?? [], now.members ?? []];
@@ -92,22 +101,22 @@ function compare(entry, old, now) {
 		if (match) {
 			compare(entry, was, match);
 		} else if (same.length > 0) {
-			console.log(`${entry}: ${name(was)}: changed from ${declaration(was)} to ${same.map(declaration).join(" ")}`);
+			report(entry, was, `changed from ${declaration(was)} to ${same.map(declaration).join(" ")}`);
 		} else {
-			console.log(`${entry}: ${name(was)}: removed`);
+			report(entry, was, "removed");
 		}
 	}
 	// Users write objects of an interface's type, and these lack a new member.
 	for (const item of old.kind === "Interface" ? after : []) {
 		if (!item.isOptional && !before.some((was) => name(was) === name(item))) {
-			console.log(`${entry}: ${name(item)}: added, and not optional`);
+			report(entry, item, "added, and not optional");
 		}
 	}
 }
 
 const [, , oldFolder = "", newFolder = ""] = process.argv;
 for (const file of readdirSync(oldFolder)) {
-	const entry = file.replace(".api.json", "");
+	const entry = file.replace(".api.json", "").replace("stile-lock-", "stile-lock/");
 	/** @type {(folder: string) => Item} */
 	const read = (folder) => JSON.parse(readFileSync(join(folder, file), "utf8")).members[0];
 	if (existsSync(join(newFolder, file))) {

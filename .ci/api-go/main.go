@@ -1,4 +1,4 @@
-// Api-go prints the changes between two checkouts that can break a Go program, one on each line.
+// Api-go prints the changes between two checkouts that can break a Go program, as lines "NAME: CHANGE".
 //
 //	api-go OLD NEW
 //
@@ -26,9 +26,13 @@ const repository = "github.com/stile-lock/stile/"
 
 var (
 	unreleased = regexp.MustCompile(`^` + repository + `(server/deploy|client/examples)(/|$)`)
+	// documented matches the packages that the manual shows, unless they are internal.
+	documented = regexp.MustCompile(`^(protocol|client(/.*)?|features|server/stiletest|tools/vet|conformance/(suite|steps/.*|report|testee))$`)
 	internal   = regexp.MustCompile(`/internal(/|$)`)
 	// apidiff writes the package of a method before the name of its type, which has that package already.
 	methodPackage = regexp.MustCompile(`^` + repository + `[^.]*\.`)
+	// notation is what merge and apidiff add to a name: the prefix, a pointer, and the type that has a method by embedding.
+	notation = regexp.MustCompile(`\b[Ss]tile/|[(*)]|, method set of .*`)
 )
 
 func main() {
@@ -57,7 +61,8 @@ func breaks(oldDir, newDir string) ([]string, error) {
 	var found []string
 	for _, change := range apidiff.Changes(merge(before), merge(after)).Changes {
 		if !change.Compatible {
-			found = append(found, methodPackage.ReplaceAllString(change.Message, ""))
+			name, what, _ := strings.Cut(methodPackage.ReplaceAllString(change.Message, ""), ": ")
+			found = append(found, notation.ReplaceAllString(name, "")+": "+what)
 		}
 	}
 	return found, nil
@@ -91,14 +96,14 @@ func load(dir string) ([]*packages.Package, error) {
 
 // merge moves the declarations of all packages into one package, under names that have their paths.
 //
-// A name that users can write begins with "Stile/", which makes it exported, so it has to stay. Any
-// other name begins with "stile/". apidiff lets such a type change its name and its place, and
-// compares its fields and methods wherever an exported declaration leads to it.
+// An exported name of a documented package begins with "Stile/", which makes it exported, so it has
+// to stay. Any other name begins with "stile/". apidiff lets such a type change its name and its place,
+// and compares its fields and methods wherever an exported declaration leads to it.
 func merge(libraries []*packages.Package) *types.Package {
 	merged := types.NewPackage("", "stile")
 	for _, p := range libraries {
 		path := strings.TrimPrefix(p.PkgPath, repository)
-		public := !internal.MatchString(p.PkgPath)
+		public := documented.MatchString(path) && !internal.MatchString(path)
 		if public {
 			// A package that exports nothing can be imported too.
 			merged.Scope().Insert(types.NewVar(token.NoPos, merged, "Stile/"+path, types.Typ[types.Bool]))

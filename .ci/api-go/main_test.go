@@ -15,7 +15,7 @@ type Peer struct { ID string }
 type Table interface { Len() int }
 `
 	aliases = `
-import "` + repository + `server/internal/moved"
+import "` + repository + `client/internal/moved"
 type (
 	Status = moved.Status
 	Peer   = moved.Peer
@@ -23,17 +23,17 @@ type (
 )
 `
 	user = `
-import "` + repository + `server/node"
+import "` + repository + `client/node"
 func Show(node.Status, []node.Peer) {}
 `
 )
 
-// checkout writes a module with these sources of the packages node and internal/moved.
+// checkout writes the module client with these sources of the packages node and internal/moved.
 func checkout(t *testing.T, node, moved string) string {
 	t.Helper()
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
-		"go.mod":                  {Data: []byte("module " + repository + "server\ngo 1.26\n")},
+		"go.mod":                  {Data: []byte("module " + repository + "client\ngo 1.26\n")},
 		"admin/admin.go":          {Data: []byte("package admin\n" + user)},
 		"node/node.go":            {Data: []byte("package node\n" + node)},
 		"internal/moved/moved.go": {Data: []byte("package moved\n" + moved)},
@@ -76,16 +76,36 @@ func TestTypesBehindAliases(t *testing.T) {
 func TestRemovedAlias(t *testing.T) {
 	without := strings.Replace(aliases, "Table  = moved.Table", "", 1)
 	found, err := breaks(checkout(t, aliases, declarations), checkout(t, without, declarations))
-	if err != nil || len(found) != 1 || found[0] != "Stile/server/node.Table: removed" {
+	if err != nil || len(found) != 1 || found[0] != "client/node.Table: removed" {
 		t.Errorf("got %q, error %v", found, err)
 	}
 }
 
 func TestInternalTypeInAResult(t *testing.T) {
-	node := "import \"" + repository + "server/internal/moved\"\ntype Status int\ntype Peer int\nfunc Table() moved.Table { return nil }"
+	node := "import \"" + repository + "client/internal/moved\"\ntype Status int\ntype Peer int\nfunc Table() moved.Table { return nil }"
 	without := strings.Replace(declarations, "Len() int", "", 1)
 	found, err := breaks(checkout(t, node, declarations), checkout(t, node, without))
 	if err != nil || len(found) != 1 || !strings.HasSuffix(found[0], "Table.Len: removed") {
+		t.Errorf("got %q, error %v", found, err)
+	}
+}
+
+// A method has the name that a changelog would give it, and only the documented packages have to stay.
+func TestOnlyDocumentedPackagesCount(t *testing.T) {
+	server := func(source string) string {
+		dir := t.TempDir()
+		err := os.CopyFS(dir, fstest.MapFS{
+			"go.mod":            {Data: []byte("module " + repository + "server\ngo 1.26\n")},
+			"stiletest/node.go": {Data: []byte("package stiletest\n" + source)},
+			"buildinfo/node.go": {Data: []byte("package buildinfo\n" + source)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	found, err := breaks(server("type Node struct{}\nfunc (*Node) Stop() {}"), server("type Node struct{}"))
+	if err != nil || len(found) != 1 || found[0] != "server/stiletest.Node.Stop: removed" {
 		t.Errorf("got %q, error %v", found, err)
 	}
 }
