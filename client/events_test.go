@@ -59,10 +59,10 @@ func TestEvents(t *testing.T) {
 			_, _ = x.c.AcquireAll(bg, []string{"a", "b", "c"}, Wait(-1))
 		}, "wait b 0s error"},
 		"once": {func(x scene) {
-			_, _ = x.c.Once(bg, "k", 2*time.Minute, noWork)
+			_, _ = x.c.RunOnce(bg, "k", Every(2*time.Minute), noWork)
 		}, "wait k 0s, hold k 0s"},
 		"once, which lets the lease run out": {func(x scene) {
-			_, _ = x.c.Once(bg, "k", time.Second, noWork, Share(2))
+			_, _ = x.c.RunOnce(bg, "k", Every(time.Second), noWork, Share(2))
 		}, "wait k 0s, hold k 0s"},
 		"a reconnect": {func(x scene) { x.s.conns[0].Reset() }, "reconnect n0:5625 3s"},
 	} {

@@ -298,7 +298,7 @@ func TestLifelineProvesNothingWhileAnUntieIsOwed(t *testing.T) {
 func TestLifelineUntiesTheKeyThatOnceKeeps(t *testing.T) {
 	withLifelines(t, func(w *exitWorld) {
 		e := w.accept()
-		_, err := w.c.Once(bg, "k", time.Minute, func(context.Context, *Lock) error { return nil }, Share(2))
+		_, err := w.c.RunOnce(bg, "k", Every(time.Minute), func(context.Context, *Lock) error { return nil }, Share(2))
 		if err != nil || e.exitProves() {
 			t.Errorf("the exit would open the period again; error %v", err)
 		}

@@ -78,7 +78,7 @@ func TestLossThatABlockReturnsIsNotLogged(t *testing.T) {
 			return c.DoAll(bg, []string{"k", "l"}, func(ctx context.Context, _ *Locks) error { return outlast(ctx, nil) }, lease)
 		},
 		"Once": func(c *Client) error {
-			_, err := c.Once(bg, "k", time.Second, outlast, lease)
+			_, err := c.RunOnce(bg, "k", Every(time.Second), outlast, lease)
 			return err
 		},
 	} {

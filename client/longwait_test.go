@@ -73,7 +73,7 @@ func TestLongWaitIsLogged(t *testing.T) {
 		"two keys":     {backupFields, many(2), 2, backupText},
 		"many keys":    {backupFields, many(30), 10, backupText},
 		"lead":         {backupFields, func(c *Client) { termOf(c) }, 0, "still waiting"},
-		"once":         {backupFields, func(c *Client) { _, _ = c.Once(bg, "k", time.Hour, nil, Wait(time.Minute)) }, 1, backupText},
+		"once":         {backupFields, func(c *Client) { _, _ = c.RunOnce(bg, "k", Every(time.Hour), nil, Wait(time.Minute)) }, 1, backupText},
 		"own name":     {" held=1 by=" + defaultName(), one, 1, "s; the holder has the name of this process\""},
 		"own token": {backupFields, func(c *Client) {
 			_, _ = c.Adopt(bg, "k", 7, 0)

@@ -17,7 +17,7 @@ func TestMaxHold(t *testing.T) {
 			return c.DoAll(bg, []string{"k", "l"}, func(ctx context.Context, _ *Locks) error { return fn(ctx, nil) }, opts...)
 		},
 		"Once": func(c *Client, fn work, opts ...AcquireOption) error {
-			_, err := c.Once(bg, "k", time.Minute, fn, opts...)
+			_, err := c.RunOnce(bg, "k", Every(time.Minute), fn, opts...)
 			return err
 		},
 		"Resume": func(c *Client, fn work, opts ...AcquireOption) error {
@@ -56,7 +56,7 @@ func TestMaxHoldExemptions(t *testing.T) {
 		var log warnings
 		w.server("a:1", obliging)
 		c := w.client("a:1", DefaultMaxHold(time.Second), log.option())
-		_, err := c.Once(bg, "job", time.Minute, func(context.Context, *Lock) error { return nil })
+		_, err := c.RunOnce(bg, "job", Every(time.Minute), func(context.Context, *Lock) error { return nil })
 		wantErr(t, err, nil, Happened)
 		if got := termOf(c); got != time.Minute {
 			t.Errorf("the default has ended a term after %v", got)
@@ -135,7 +135,7 @@ func TestShrinkingLeases(t *testing.T) {
 func TestOnceWithAShareProbesMaxHold(t *testing.T) {
 	virtual(t, func(w *world) {
 		s := w.nodeServer("n0:5625", newNode())
-		_, err := w.client("n0:5625").Once(bg, "k", time.Hour, func(context.Context, *Lock) error { return nil }, Share(2))
+		_, err := w.client("n0:5625").RunOnce(bg, "k", Every(time.Hour), func(context.Context, *Lock) error { return nil }, Share(2))
 		acquires := s.seen("A")
 		if err != nil || len(acquires) != 2 || !strings.HasPrefix(acquires[1].text, "A k#hold ") {
 			t.Errorf("got %v after %v", err, acquires)

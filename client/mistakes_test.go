@@ -72,7 +72,7 @@ func TestOnlyTheUsersLeaseCountsAsShortened(t *testing.T) {
 		s := w.server("a:1", withMaxLease)
 		c := w.client("a:1", log.option())
 		w.must(c, "k", Lease(time.Hour))
-		_, err := c.Once(bg, "job", 2*time.Hour, func(context.Context, *Lock) error { return nil })
+		_, err := c.RunOnce(bg, "job", Every(2*time.Hour), func(context.Context, *Lock) error { return nil })
 		wantErr(t, err, ErrInvalid, DidNotHappen)
 
 		// The grant is 800 ms on its way, and each renewal gets less than it asks for.
@@ -150,7 +150,7 @@ func TestLeaseIsNamedAsTheUserHasSetIt(t *testing.T) {
 			}
 		})
 		wantLength(t, c.Do(bg, "block", outlast, Lease(10*time.Second)), "10s")
-		_, err := c.Once(bg, "job", time.Minute, outlast, Lease(10*time.Second))
+		_, err := c.RunOnce(bg, "job", Every(time.Minute), outlast, Lease(10*time.Second))
 		wantLength(t, err, "10s")
 	})
 }
@@ -158,7 +158,7 @@ func TestLeaseIsNamedAsTheUserHasSetIt(t *testing.T) {
 func TestOnceNamesALeaseThatRanOutBeforeItsRecord(t *testing.T) {
 	virtual(t, func(w *world) {
 		s := w.nodeServer("n0:5625", newNode(), values)
-		_, err := w.client("n0:5625").Once(bg, "k", time.Minute, func(ctx context.Context, _ *Lock) error {
+		_, err := w.client("n0:5625").RunOnce(bg, "k", Every(time.Minute), func(ctx context.Context, _ *Lock) error {
 			s.script(silent)
 			<-ctx.Done()
 			return nil

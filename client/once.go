@@ -40,22 +40,6 @@ type OnceResult struct {
 	Busy bool
 }
 
-// Once is [Client.RunOnce] with a period of [Every]. If ran is false and err is nil,
-// another machine has done the work in this period, or is doing it now.
-//
-// Deprecated: Call [Client.RunOnce] with [Every]. Its result also tells why fn was not called.
-func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
-	result, err := c.RunOnce(ctx, key, Every(period), fn, opts...)
-	return result.Ran, err
-}
-
-// OncePer is another name of [Client.RunOnce].
-//
-// Deprecated: Call [Client.RunOnce].
-func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
-	return c.RunOnce(ctx, key, period, fn, opts...)
-}
-
 // RunOnce calls fn on one machine per period, however many call it with the same
 // key: a cron job that every machine starts runs on one of them.
 //

@@ -25,7 +25,7 @@ func TestWaitingDoesNotShortenAPeriod(t *testing.T) {
 			for range 52 {
 				c := w.client("n0:5625")
 				calls.Go(func() {
-					_, err := c.Once(bg, "k", 100*time.Second, func(context.Context, *Lock) error {
+					_, err := c.RunOnce(bg, "k", Every(100*time.Second), func(context.Context, *Lock) error {
 						mu.Lock()
 						defer mu.Unlock()
 						runs = append(runs, w.ms())
@@ -59,9 +59,9 @@ func TestPeriodBeginsWithALateGrant(t *testing.T) {
 			w.nodeServer("n0:5625", newNode(), values)
 			c := w.client("n0:5625")
 			w.must(c, "k", Lease(20*time.Second))
-			_, err := c.Once(bg, "k", period, nothing, Wait(time.Minute))
+			_, err := c.RunOnce(bg, "k", Every(period), nothing, Wait(time.Minute))
 			check(w.t, err)
-			result, err := c.OncePer(bg, "k", Every(period), nothing)
+			result, err := c.RunOnce(bg, "k", Every(period), nothing)
 			check(w.t, err)
 			if !result.Until.Equal(w.start.Add(20*time.Second - early + period)) {
 				t.Errorf("a period of %v lasts until %v", period, result.Until)
@@ -75,12 +75,12 @@ func TestJobThatWasAskedToStopIsNotDone(t *testing.T) {
 		w.nodeServer("n0:5625", newNode(), values)
 		c := w.client("n0:5625")
 		ctx, cancel := context.WithCancel(bg)
-		ran, err := c.Once(ctx, "nightly", time.Hour, func(context.Context, *Lock) error {
+		result, err := c.RunOnce(ctx, "nightly", Every(time.Hour), func(context.Context, *Lock) error {
 			cancel()
 			return nil
 		})
-		if !ran || !errors.Is(err, context.Canceled) {
-			t.Errorf("the call returned %v, %v", ran, err)
+		if !result.Ran || !errors.Is(err, context.Canceled) {
+			t.Errorf("the call returned %v, %v", result.Ran, err)
 		}
 		if w.crons(1, time.Hour, func() error { return nil }) != 1 {
 			t.Error("the period is not open")
@@ -95,7 +95,7 @@ func TestRecordIsSentUntilTheLeaseEnds(t *testing.T) {
 				s := w.nodeServer("n0:5625", newNode(), set...)
 				ctx, cancel := context.WithTimeout(bg, time.Second) // it ends after the job
 				defer cancel()
-				ran, err := w.client("n0:5625").Once(ctx, "nightly", time.Hour, func(context.Context, *Lock) error {
+				result, err := w.client("n0:5625").RunOnce(ctx, "nightly", Every(time.Hour), func(context.Context, *Lock) error {
 					s.stop()
 					time.AfterFunc(away, s.listen)
 					return nil
@@ -109,8 +109,8 @@ func TestRecordIsSentUntilTheLeaseEnds(t *testing.T) {
 					return
 				}
 				w.wantMs("the call ended", 59_400)
-				if !ran || !errors.Is(err, ErrLeaseLost) || !errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("the call returned %v, %v", ran, err)
+				if !result.Ran || !errors.Is(err, ErrLeaseLost) || !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("the call returned %v, %v", result.Ran, err)
 				}
 				wantNotRecorded(t, err)
 				time.Sleep(away)
@@ -131,7 +131,7 @@ func TestJobThatHasLostItsLockIsNotRecorded(t *testing.T) {
 	for _, period := range []time.Duration{time.Second, time.Hour} {
 		virtual(t, func(w *world) {
 			w.nodeServer("n0:5625", newNode(), values)
-			_, err := w.client("n0:5625").Once(bg, "k", period, func(ctx context.Context, l *Lock) error {
+			_, err := w.client("n0:5625").RunOnce(bg, "k", Every(period), func(ctx context.Context, l *Lock) error {
 				check(w.t, w.client("n0:5625").Release(bg, "k", l.Token()))
 				<-ctx.Done()
 				return nil
@@ -159,7 +159,7 @@ func TestRecordOfAClockThatIsFarOff(t *testing.T) {
 			}, values)
 			var log strings.Builder
 			c := w.client("n0:5625", Logger(slog.New(slog.NewTextHandler(&log, nil))))
-			result, err := c.OncePer(bg, "k", Every(time.Hour), nothing)
+			result, err := c.RunOnce(bg, "k", Every(time.Hour), nothing)
 			check(w.t, errors.Join(err, c.Close()))
 			warned := strings.Count(log.String(), "by=other clock_offset="+off.String()) == 1
 			if warned != warns || result.Skipped != (off > -time.Hour) {

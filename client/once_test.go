@@ -23,10 +23,10 @@ func (w *world) crons(n int, period time.Duration, fn func() error, opts ...Acqu
 		all.Go(func() {
 			c := w.client("n0:5625")
 			defer c.Close()
-			here, err := c.Once(bg, "nightly", period, func(context.Context, *Lock) error { return fn() }, opts...)
+			result, err := c.RunOnce(bg, "nightly", Every(period), func(context.Context, *Lock) error { return fn() }, opts...)
 			mu.Lock()
 			defer mu.Unlock()
-			if here {
+			if result.Ran {
 				ran++
 			} else if err != nil {
 				w.t.Errorf("one that did not run it got %v", err)
@@ -76,17 +76,17 @@ func TestOnceFails(t *testing.T) {
 		s := w.nodeServer("n0:5625", newNode())
 		c := w.client("n0:5625")
 		failed := errors.New("disk full")
-		ran, err := c.Once(bg, "nightly", time.Hour, func(context.Context, *Lock) error { return failed })
-		if !ran || !errors.Is(err, failed) {
-			t.Errorf("the first one returned %v, %v", ran, err)
+		result, err := c.RunOnce(bg, "nightly", Every(time.Hour), func(context.Context, *Lock) error { return failed })
+		if !result.Ran || !errors.Is(err, failed) {
+			t.Errorf("the first one returned %v, %v", result.Ran, err)
 		}
 		func() {
 			defer func() { recover() }()
-			c.Once(bg, "nightly", time.Hour, func(context.Context, *Lock) error { panic("bug") })
+			c.RunOnce(bg, "nightly", Every(time.Hour), func(context.Context, *Lock) error { panic("bug") })
 		}()
 		lost, awake := make(chan error), make(chan struct{})
 		go func() {
-			_, err := c.Once(bg, "nightly", time.Hour, func(context.Context, *Lock) error { <-awake; return nil })
+			_, err := c.RunOnce(bg, "nightly", Every(time.Hour), func(context.Context, *Lock) error { <-awake; return nil })
 			lost <- err
 		}()
 		time.Sleep(time.Second)
@@ -115,8 +115,8 @@ func TestOnceFails(t *testing.T) {
 			t.Error("one waited for the next period")
 		}
 		s.stop()
-		if ran, err := w.client("n0:5625").Once(bg, "nightly", time.Hour, nil); ran || !errors.Is(err, ErrNoConnection) {
-			t.Errorf("without a server: %v, %v", ran, err)
+		if result, err := w.client("n0:5625").RunOnce(bg, "nightly", Every(time.Hour), nil); result.Ran || !errors.Is(err, ErrNoConnection) {
+			t.Errorf("without a server: %v, %v", result.Ran, err)
 		}
 	})
 }
@@ -130,12 +130,12 @@ func TestOnceOutlastsARestart(t *testing.T) {
 			work := func(context.Context, *Lock) error { return nil }
 			synctest.Wait() // the server has accepted both connections
 			s.stop()
-			if ran, err := c.Once(bg, "k", time.Hour, work, opts...); ran || err == nil || w.ms() > 36_000 {
-				t.Errorf("without a server: %v, %v, after %d ms", ran, err, w.ms())
+			if result, err := c.RunOnce(bg, "k", Every(time.Hour), work, opts...); result.Ran || err == nil || w.ms() > 36_000 {
+				t.Errorf("without a server: %v, %v, after %d ms", result.Ran, err, w.ms())
 			}
 			time.AfterFunc(20*time.Second, s.listen)
-			if ran, err := c.Once(bg, "k", time.Hour, work, opts...); !ran || err != nil {
-				t.Errorf("with a server after 20 s: %v, %v", ran, err)
+			if result, err := c.RunOnce(bg, "k", Every(time.Hour), work, opts...); !result.Ran || err != nil {
+				t.Errorf("with a server after 20 s: %v, %v", result.Ran, err)
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestOnceLeases(t *testing.T) {
 		for _, period := range []time.Duration{time.Minute, 100 * time.Hour} {
 			begun := len(s.seen("ARK"))
 			var lock *Lock
-			if _, err := c.Once(bg, "k", period, func(_ context.Context, l *Lock) error {
+			if _, err := c.RunOnce(bg, "k", Every(period), func(_ context.Context, l *Lock) error {
 				lock = l
 				time.Sleep(5 * time.Second)
 				return nil
@@ -185,9 +185,9 @@ func TestOnceTooLong(t *testing.T) {
 		w.nodeServer("n0:5625", d)
 		c := w.client("n0:5625")
 		never := func(context.Context, *Lock) error { t.Error("it runs"); return nil }
-		ran, err := c.Once(bg, "weekly", 7*24*time.Hour, never)
+		result, err := c.RunOnce(bg, "weekly", Every(7*24*time.Hour), never)
 		wantErr(t, err, ErrInvalid, DidNotHappen)
-		if ran || !strings.Contains(err.Error(), "24h0m0s at most") {
+		if result.Ran || !strings.Contains(err.Error(), "24h0m0s at most") {
 			t.Errorf("it is refused with %v", err)
 		}
 		synctest.Wait()
@@ -195,7 +195,7 @@ func TestOnceTooLong(t *testing.T) {
 			t.Errorf("%d keys are held", held)
 		}
 		for period, why := range map[time.Duration]string{0: "a millisecond or more", 5: "give it a unit", -time.Hour: "not be below 0"} {
-			_, err := c.Once(bg, "weekly", period, never)
+			_, err := c.RunOnce(bg, "weekly", Every(period), never)
 			wantErr(t, err, ErrInvalid, DidNotHappen)
 			if !strings.Contains(err.Error(), why) {
 				t.Errorf("%v is refused with %v", period, err)

@@ -286,7 +286,7 @@ func TestOnceOnADayOf25Hours(t *testing.T) {
 		at := func(after time.Duration) OnceResult {
 			time.Sleep(time.Until(begins.Add(after)))
 			c := w.client("n0:5625", Name("me"))
-			result, err := c.OncePer(bg, "k", Day(zone), nothing)
+			result, err := c.RunOnce(bg, "k", Day(zone), nothing)
 			check(t, errors.Join(err, c.Close()))
 			return result
 		}
@@ -308,7 +308,7 @@ func TestOnceWithoutAnActiveNodeIsNotBusy(t *testing.T) {
 				}
 				time.AfterFunc(2*time.Second, func() { refusing(c, r) })
 			}, set...)
-			if result, err := w.client("n0:5625").OncePer(bg, "k", Day(nil), nothing, Wait(time.Second)); err == nil || result != (OnceResult{}) {
+			if result, err := w.client("n0:5625").RunOnce(bg, "k", Day(nil), nothing, Wait(time.Second)); err == nil || result != (OnceResult{}) {
 				t.Errorf("%+v, %v", result, err)
 			}
 		})
@@ -359,7 +359,7 @@ func TestOnceUnderFaults(t *testing.T) {
 				all.Go(func() {
 					time.Sleep(after)
 					c := w.client("n0:5625", RetryFor(30*time.Second))
-					result, err := c.OncePer(bg, "k", Day(time.UTC), func(context.Context, *Lock) error {
+					result, err := c.RunOnce(bg, "k", Day(time.UTC), func(context.Context, *Lock) error {
 						runs[day].Add(1)
 						time.Sleep(time.Second)
 						return nil

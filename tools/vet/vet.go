@@ -36,7 +36,7 @@ var (
 	// These call a function while its lock is held.
 	holding = []string{
 		"(*client.Client).Do", "(*client.Client).DoAll", "(*client.Client).RunIfFree", "(*client.Client).Lead",
-		"(*client.Client).Once", "(*client.Client).OncePer", "(*client.Client).RunOnce",
+		"(*client.Client).RunOnce",
 	}
 	// These release their receiver.
 	ownReleases = []string{"(*client.Lock).Release", "(*client.Locks).Release"}

@@ -14,13 +14,6 @@ func severalUnfenced(ctx context.Context, c *client.Client, db *sql.DB) error {
 	})
 }
 
-func dailyUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (client.OnceResult, error) {
-	return c.OncePer(ctx, "a", client.Day(nil), func(ctx context.Context, _ *client.Lock) error {
-		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`
-		return err
-	})
-}
-
 func hourlyUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (client.OnceResult, error) {
 	return c.RunOnce(ctx, "a", client.Hour(nil), func(ctx context.Context, _ *client.Lock) error {
 		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`

@@ -24,7 +24,7 @@ func inDo(ctx context.Context, c *client.Client, db *sql.DB) error {
 }
 
 func inOnceAndLead(ctx context.Context, c *client.Client, db *sql.DB) error {
-	c.Once(ctx, "nightly", 24*time.Hour, func(ctx context.Context, _ *client.Lock) error {
+	c.RunOnce(ctx, "nightly", client.Every(24*time.Hour), func(ctx context.Context, _ *client.Lock) error {
 		_, err := db.ExecContext(ctx, update, 42) // want `this write is not fenced`
 		return err
 	})
