@@ -1,9 +1,7 @@
 package fence_test
 
 import (
-	"context"
 	"errors"
-	"net/http"
 	"testing"
 
 	"github.com/stile-lock/stile/client/fence"
@@ -35,18 +33,4 @@ func TestKeyedIsALock(t *testing.T) {
 			t.Errorf("%#v is valid", none)
 		}
 	}
-}
-
-// sqlLike has a method Do, but not that of a guard.
-type sqlLike struct{}
-
-func (sqlLike) Do(context.Context) error { return nil }
-
-func TestMiddlewareRefusesOtherTypes(t *testing.T) {
-	defer func() {
-		if recover() == nil {
-			t.Error("Wrap accepted a value that is no guard")
-		}
-	}()
-	fencehttp.Middleware{Guard: sqlLike{}, Key: func(*http.Request) string { return "k" }}.Wrap(http.NotFoundHandler())
 }

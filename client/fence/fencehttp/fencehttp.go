@@ -116,6 +116,12 @@ func elsewhere(req *http.Request) bool {
 	return false
 }
 
+// Guard runs write unless the grant is stale, atomically with respect to the same
+// key. A [*fence.Guard] is one. [fence.GrantOf] tells whether the grant is shared.
+type Guard interface {
+	Do(ctx context.Context, grant fence.Keyed, write func() error) error
+}
+
 // Middleware passes a request to its handler only if it carries a grant that is
 // not stale.
 //
@@ -160,13 +166,11 @@ type Middleware struct {
 // does. Then the answer may be wrong: it is cut off ([http.ErrAbortHandler]),
 // and the error is written to the server's log.
 //
-// Handlers get the grant from [FromContext]. Wrap panics if there is no Key, or
-// if Guard lacks the method of a [Guard].
+// Handlers get the grant from [FromContext]. Wrap panics if there is no Key.
 func (m Middleware) Wrap(next http.Handler) http.Handler {
 	if m.Key == nil {
 		panic("fencehttp: Middleware.Key is nil: it says which lock guards a request")
 	}
-	do := doOf(m.Guard)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key := m.Key(r)
 		if key == "" {
@@ -185,12 +189,12 @@ func (m Middleware) Wrap(next http.Handler) http.Handler {
 				return
 			}
 		}
-		if do == nil {
+		if m.Guard == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
 		handled := false
-		err := do(r.Context(), grant, func() error {
+		err := m.Guard.Do(r.Context(), grant, func() error {
 			handled = true
 			next.ServeHTTP(w, r)
 			return nil

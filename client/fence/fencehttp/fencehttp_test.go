@@ -138,7 +138,7 @@ func TestMiddleware(t *testing.T) {
 
 type brokenGuard struct{ error }
 
-func (g brokenGuard) Do(context.Context, fence.Grant, func() error) error { return g.error }
+func (g brokenGuard) Do(context.Context, fence.Keyed, func() error) error { return g.error }
 
 // A failing guard refuses every request. Without a guard, the handler checks.
 func TestMiddlewareWithOtherGuards(t *testing.T) {

@@ -31,7 +31,7 @@ func onlyKey(*http.Request) string { return "k" }
 // guardFunc is a guard as a server may have its own.
 type guardFunc func(ctx context.Context, write func() error) error
 
-func (f guardFunc) Do(ctx context.Context, _ fence.Grant, write func() error) error {
+func (f guardFunc) Do(ctx context.Context, _ fence.Keyed, write func() error) error {
 	return f(ctx, write)
 }
 
