@@ -10,24 +10,19 @@ func appendKey(dst []byte, op Op, key []byte) []byte {
 // AppendAcquire appends the request `A key wait lease [nonce] [/share]`. A
 // negative wait is written as -1, and durations are rounded down to milliseconds.
 // share is as in [Request]; 0 and 1 are omitted, so that every server accepts a
-// plain lock. Without a share the request is for a lock. AppendAcquire panics if it
-// gets more than one.
-func AppendAcquire(dst, key []byte, wait, lease time.Duration, nonce []byte, share ...uint16) []byte {
-	if len(share) > 1 {
-		panic("protocol: AppendAcquire takes one share at most")
-	}
+// plain lock.
+func AppendAcquire(dst, key []byte, wait, lease time.Duration, nonce []byte, share uint16) []byte {
 	dst = append(appendKey(dst, OpAcquire, key), ' ')
 	dst = append(AppendWait(dst, wait), ' ')
 	dst = AppendSeconds(dst, lease)
 	if len(nonce) > 0 {
 		dst = append(append(dst, ' '), nonce...)
 	}
-	if len(share) == 1 && share[0] > 1 {
-		holders := share[0]
-		if holders >= AnyShare {
-			holders = 0
+	if share > 1 {
+		if share >= AnyShare {
+			share = 0
 		}
-		dst = appendUint(append(dst, ' ', '/'), uint64(holders))
+		dst = appendUint(append(dst, ' ', '/'), uint64(share))
 	}
 	return append(dst, '\n')
 }
