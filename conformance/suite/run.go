@@ -18,11 +18,6 @@ import (
 	"github.com/stile-lock/stile/conformance/report"
 )
 
-// Version is the last version of the suite that had a constant.
-//
-// Deprecated: Use [CurrentVersion]. A new value of a constant is a change of the API, so this one stays as it is.
-const Version = "1.6.0"
-
 // CurrentVersion returns the version of the suite. Every change of a feature file needs a new one.
 func CurrentVersion() string { return "1.15.0" }
 
