@@ -159,6 +159,10 @@ type Error struct {
 	By      string
 	HeldFor time.Duration
 	Waiting int
+
+	// The message names these durations unless they are 0. They can't be in Err, which programs compare with ==.
+	lostLease   time.Duration // the length of a lease that has run out (SPEC.md 13.33)
+	resumeLimit time.Duration // how long a resume has asked in vain (SPEC.md 13.22)
 }
 
 // AddrError is one server's part in an [Error].
@@ -193,9 +197,8 @@ func (e *Error) Error() string {
 	if errors.Is(e.Err, ErrNoConnection) && slices.ContainsFunc(e.Addrs, AddrError.refusesSecret) {
 		b.WriteString(": the secret is missing or wrong")
 	}
-	lease := lostLeases.of(e)
-	if lease > 0 {
-		fmt.Fprintf(&b, " (the lease was %v)", lease)
+	if e.lostLease > 0 {
+		fmt.Fprintf(&b, " (the lease was %v)", e.lostLease)
 	}
 	if e.Held {
 		b.WriteString(": " + protocol.Holding{By: e.By, HeldFor: e.HeldFor, Waiting: e.Waiting}.String())
@@ -219,11 +222,10 @@ func (e *Error) Error() string {
 
 // reason is the text of Err, with the time for which a resume has really asked.
 func (e *Error) reason() string {
-	limit := resumeLimits.of(e)
-	if limit == 0 {
+	if e.resumeLimit == 0 {
 		return e.Err.Error()
 	}
-	return strings.Replace(e.Err.Error(), "within 5 seconds", fmt.Sprintf("within %g seconds", limit.Seconds()), 1)
+	return strings.Replace(e.Err.Error(), "within 5 seconds", fmt.Sprintf("within %g seconds", e.resumeLimit.Seconds()), 1)
 }
 
 // Unwrap returns the reason.
@@ -268,7 +270,7 @@ func newServerError(a *protocol.Answer) error {
 
 func newError(f *machine.Failure) error {
 	e := &Error{Op: f.Op, Key: f.Key, Outcome: Outcome(f.Outcome), Err: f.Reason, Unserved: f.Unserved, Addrs: addrErrorsOf(f.Addrs)}
-	lostLeases.set(e, f.LostLease)
+	e.lostLease = f.LostLease
 	if f.Holding != nil {
 		e.Held = true
 		e.By = f.Holding.By

@@ -30,23 +30,21 @@ func TestTheErrorsAreThoseOfTheMachine(t *testing.T) {
 	}
 }
 
-func TestAnErrorCanBeComparedWithCmp(t *testing.T) {
+func TestReasonOfALostLeaseIsTheErrorItself(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("n0:5625", obliging)
 		l := w.must(w.client("n0:5625"), "k", Lease(time.Second))
 		time.Sleep(time.Minute)
-		var want error = &Error{Op: "keep", Key: "k", Outcome: DidNotHappen, Err: ErrLeaseLost}
-		diff := cmp.Diff(want, l.Keep(bg, 0))
+		want := &Error{Op: "keep", Key: "k", Outcome: DidNotHappen, Err: ErrLeaseLost, lostLease: time.Second}
+		diff := cmp.Diff(want, l.Keep(bg, 0), cmp.AllowUnexported(Error{}))
 		if diff != "" {
 			t.Error(diff)
 		}
 	})
 }
 
-// declared is not on the heap, which a weak pointer must allow for.
-var declared = &Error{Op: "keep", Outcome: DidNotHappen, Err: ErrLeaseLost}
-
 func TestAnErrorThatAProgramDeclaresHasAMessage(t *testing.T) {
+	declared := &Error{Op: "keep", Outcome: DidNotHappen, Err: ErrLeaseLost}
 	if declared.Error() != "stile: keep: lease lost" {
 		t.Error(declared)
 	}

@@ -88,9 +88,7 @@ func (o *once) keepForThePeriod(l *Lock, left time.Duration) error {
 
 // notRecorded adds [ErrNotRecorded] to the error of a keep or a release.
 func (o *once) notRecorded(err error) error {
-	original := err.(*Error)
-	e := *original
-	lostLeases.set(&e, lostLeases.of(original))
+	e := *err.(*Error)
 	e.Op, e.Err = "once", fmt.Errorf("%w: %w", ErrNotRecorded, e.Err)
 	return &e
 }

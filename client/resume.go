@@ -89,9 +89,7 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 		}
 		c.pause(ctx, min(machine.ResendEvery, time.Until(giveUpAt)))
 		if !time.Now().Before(giveUpAt) {
-			failure := &Error{Outcome: DidNotHappen, Err: ErrUndelivered, Addrs: e.Addrs}
-			resumeLimits.set(failure, limit)
-			return nil, failure
+			return nil, &Error{Outcome: DidNotHappen, Err: ErrUndelivered, Addrs: e.Addrs, resumeLimit: limit}
 		}
 	}
 }
