@@ -356,10 +356,10 @@ func TestDurationsWithoutAUnit(t *testing.T) {
 		_, lease := c.Acquire(bg, "k", Lease(30))
 		_, wait := c.Acquire(bg, "k", Wait(5))
 		_, try := c.TryAcquire(bg, "k", Lease(time.Millisecond-1))
-		_, adopt := c.Adopt(bg, "k", 7, 30)
+		_, _, byToken := c.Keep(bg, "k", 7, 30)
 		do := c.Do(bg, "k", func(context.Context, *Lock) error { t.Error("Do went on"); return nil }, Lease(30))
 		for name, err := range map[string]error{
-			"RetryFor": dial, "Lease": lease, "Wait": wait, "TryAcquire": try, "Adopt": adopt, "Do": do, "Keep": l.Keep(bg, 30),
+			"RetryFor": dial, "Lease": lease, "Wait": wait, "TryAcquire": try, "Client.Keep": byToken, "Do": do, "Keep": l.Keep(bg, 30),
 		} {
 			if wantErr(t, err, ErrInvalid, DidNotHappen); err != nil && !strings.Contains(err.Error(), "30*time.Second") {
 				t.Errorf("%s: the error does not say what to write: %v", name, err)

@@ -3,34 +3,64 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-// A grant that one client was given is kept and released by another, which
-// knows key and token only.
-func TestAdopt(t *testing.T) {
+func TestKeepByToken(t *testing.T) {
 	virtual(t, func(w *world) {
 		d := newNode()
-		w.nodeServer("n0:5625", d)
-		first, second := w.client("n0:5625"), w.client("n0:5625")
-		l := w.must(first, "k", Lease(10*time.Second))
+		s := w.nodeServer("n0:5625", d)
+		var log warnings
+		first, second := w.client("n0:5625"), w.client("n0:5625", log.option())
+		token := w.must(first, "k", Lease(10*time.Second)).Token()
 		time.Sleep(6 * time.Second)
-		got, err := second.Adopt(bg, "k", l.Token(), 30*time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if left := time.Until(got.Expires()); left != 29700*time.Millisecond || got.Token() != l.Token() || got.Key() != "k" {
-			t.Errorf("%v left of %q %d", left, got.Key(), got.Token())
+		granted, expires, err := second.Keep(bg, "k", token, 30*time.Second)
+		check(t, err)
+		if left := time.Until(expires); left != 29700*time.Millisecond || granted != 30*time.Second {
+			t.Errorf("%v left of %v", left, granted)
 		}
 		time.Sleep(20 * time.Second)
 		if h, _ := d.left(); h != 1 {
 			t.Error("not held after the first lease")
 		}
-		if err := got.Release(bg); err != nil {
-			t.Error(err)
+		time.Sleep(20 * time.Second)
+		if got := s.seen("AKR"); len(got) != 2 {
+			t.Errorf("want no claim, no renewal and no release: %v", got)
 		}
-		_, err = second.Adopt(bg, "k", l.Token(), 0)
+		log.want(t, 0, "lost")
+		_, _, err = second.Keep(bg, "k", token, 0)
 		wantErr(t, err, ErrNotHeld, DidNotHappen)
+	})
+}
+
+func TestKeepByTokenShortensTheClientsOwnLock(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.nodeServer("n0:5625", newNode())
+		c := w.client("n0:5625")
+		l := w.must(c, "k")
+		_, _, err := c.Keep(bg, "k", l.Token(), time.Second)
+		check(t, err)
+		wantLeft(t, l, 990*time.Millisecond)
+	})
+}
+
+func TestKeepsByTokenEndOneByOne(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", silent)
+		c := w.client("n0:5625")
+		time.AfterFunc(time.Second, func() { _ = c.Close() })
+		ctx, cancel := context.WithTimeout(bg, time.Second/2)
+		defer cancel()
+		early := make(chan error)
+		go func() {
+			_, _, err := c.Keep(ctx, "k", 7, 0)
+			early <- err
+		}()
+		synctest.Wait()
+		_, _, err := c.Keep(bg, "k", 7, 0)
+		wantErr(t, err, ErrClosed, MayHaveHappened)
+		wantErr(t, <-early, context.DeadlineExceeded, MayHaveHappened)
 	})
 }
 
@@ -67,7 +97,7 @@ func TestByTokenWithoutServer(t *testing.T) {
 		s.refuse()
 		c := w.client("n0:5625")
 		begun := w.ms()
-		_, err := c.Adopt(bg, "k", 7, 0)
+		_, _, err := c.Keep(bg, "k", 7, 0)
 		wantErr(t, err, ErrUndelivered, DidNotHappen)
 		if len(err.(*Error).Addrs) == 0 {
 			t.Errorf("no address in %v", err)
@@ -87,16 +117,12 @@ func TestByTokenWithoutServer(t *testing.T) {
 	})
 }
 
-// A lock that was adopted is renewed until its context ends.
+// A lock is renewed until its context ends.
 func TestRenew(t *testing.T) {
 	virtual(t, func(w *world) {
 		d := newNode()
 		w.nodeServer("n0:5625", d)
-		token := w.must(w.client("n0:5625"), "k", Lease(10*time.Second)).Token()
-		l, err := w.client("n0:5625").Adopt(bg, "k", token, 10*time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := w.must(w.client("n0:5625"), "k", Lease(10*time.Second))
 		ctx, cancel := context.WithTimeout(bg, time.Minute)
 		defer cancel()
 		l.Renew(ctx)

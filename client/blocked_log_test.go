@@ -76,11 +76,11 @@ func TestABlockedLogHoldsUpNoLock(t *testing.T) {
 func TestACallWaitsForItsOwnWarning(t *testing.T) {
 	long := Lease(time.Hour)
 	for name, call := range map[string]func(w *world, c *Client) error{
-		"Acquire":    func(_ *world, c *Client) error { _, err := c.Acquire(bg, "k", long); return err },
-		"AcquireAll": func(_ *world, c *Client) error { _, err := c.AcquireAll(bg, []string{"a", "b"}, long); return err },
-		"Keep":       func(w *world, c *Client) error { return w.must(c, "k").Keep(bg, time.Hour) },
-		"Resume":     func(_ *world, c *Client) error { _, err := c.Resume(bg, "k", 1, long); return err },
-		"Adopt":      func(_ *world, c *Client) error { _, err := c.Adopt(bg, "k", 1, time.Hour); return err },
+		"Acquire":     func(_ *world, c *Client) error { _, err := c.Acquire(bg, "k", long); return err },
+		"AcquireAll":  func(_ *world, c *Client) error { _, err := c.AcquireAll(bg, []string{"a", "b"}, long); return err },
+		"Keep":        func(w *world, c *Client) error { return w.must(c, "k").Keep(bg, time.Hour) },
+		"Resume":      func(_ *world, c *Client) error { _, err := c.Resume(bg, "k", 1, long); return err },
+		"Client.Keep": func(_ *world, c *Client) error { _, _, err := c.Keep(bg, "k", 1, time.Hour); return err },
 	} {
 		for _, delay := range []time.Duration{300 * time.Millisecond, time.Minute} {
 			virtual(t, func(w *world) {

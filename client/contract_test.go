@@ -92,13 +92,13 @@ func TestUnansweredKeepForTheDefaultCapsTheCount(t *testing.T) {
 	virtual(t, func(w *world) {
 		var keeps atomic.Int64
 		w.server("n0:5625", func(c *sconn, r request4) {
-			if keeps.Add(1) == 1 {
+			if r.op == opK && keeps.Add(1) == 1 {
 				c.Reset()
 				return
 			}
 			obliging(c, r)
 		})
-		l, err := w.client("n0:5625").Adopt(bg, "k", 5, 0)
+		l, err := w.client("n0:5625").Resume(bg, "k", 5)
 		check(t, err)
 		check(t, l.Keep(bg, time.Hour))
 		wantLeft(t, l, 29700*time.Millisecond)

@@ -55,7 +55,7 @@ var (
 	// or knows one that does. The message lists every address with its reason.
 	ErrNoActive error = machine.Reason("no active server known")
 
-	// ErrUndelivered: no server confirmed a release, a [Client.Resume] or a [Client.Adopt] within five
+	// ErrUndelivered: no server confirmed a release, a [Client.Resume] or a [Client.Keep] within five
 	// seconds, or a Resume within a longer [RetryFor]. It may have happened. The release of a [Lock] is still
 	// sent until its lease ends, or the client is closed.
 	ErrUndelivered error = machine.Reason("not confirmed by any server within 5 seconds")

@@ -44,9 +44,9 @@ func TestEvents(t *testing.T) {
 			l := x.must(x.c, "k")
 			_, _ = broken(x)(bg, l), l.Release(bg)
 		}, "wait k 0s, hold k 0s, loss k 0s error"},
-		"detach, adopt and close": {func(x scene) {
+		"detach, resume and close": {func(x scene) {
 			key, token := x.must(x.c, "k").Detach()
-			_, _ = x.c.Adopt(bg, key, token, time.Hour)
+			_, _ = x.c.Resume(bg, key, token, Lease(time.Hour))
 			time.Sleep(time.Second)
 			_ = x.c.Close()
 		}, "wait k 0s, hold k 0s, hold k 1s"},

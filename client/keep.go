@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -28,6 +29,31 @@ func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
 	return l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Keep(call, &l.grant, lease) }).Err
 }
 
+// Keep renews a grant of which only key and token are known, once, as `stile keep` does. The lease
+// ends after lease from now, which may be sooner than before; 0 asks for the server's default. Keep
+// returns the lease that was granted and its end, as [Lock.Lease] and [Lock.Expires] do.
+//
+// The caller does not get the lock: to work under it, call [Client.Resume]. Nothing tells the holder,
+// so don't shorten a lease that another process counts on. If this client has a [Lock] for the grant,
+// the call is the keep of that Lock. The errors are those of Resume, except [ErrAlreadyResumed].
+func (c *Client) Keep(ctx context.Context, key string, token uint64, lease time.Duration) (granted time.Duration, expires time.Time, err error) {
+	key = strings.Clone(key) // the request may outlive the call
+	err = checkGrant(key, token)
+	if err != nil {
+		return 0, time.Time{}, notDone("keep", key, err)
+	}
+	err = c.checkKeep(ctx, key, nil, lease)
+	if err != nil {
+		return 0, time.Time{}, err
+	}
+	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.KeepToken(call, key, token, lease) })
+	if result.Err != nil {
+		return 0, time.Time{}, result.Err
+	}
+	l := lockOf(result.Grant)
+	return l.Lease(), l.Expires(), nil
+}
+
 // checkKeep returns the error of a keep that must not be sent. g may be nil.
 func (c *Client) checkKeep(ctx context.Context, key string, g *machine.Grant, lease time.Duration) error {
 	err := checkDuration("the lease", lease)
@@ -43,7 +69,7 @@ func (c *Client) checkKeep(ctx context.Context, key string, g *machine.Grant, le
 
 // Renew keeps the lease, from the first third of it on, until ctx ends or the
 // lock is not held any more, and returns then; [Lock.Context] tells which. It
-// asks for the lease that the lock was acquired or adopted with, or for that of
+// asks for the lease that the lock was acquired or resumed with, or for that of
 // the latest [Lock.Keep]. [Client.Do] does this by itself. Where the server does
 // not speak keep it returns early, and the lease ends when it ends.
 func (l *Lock) Renew(ctx context.Context) {

@@ -229,9 +229,9 @@ func TestLeaseIsWhatWasGranted(t *testing.T) {
 		if err := l.Keep(bg, 2*time.Hour); err != nil || l.Lease() != time.Minute {
 			t.Errorf("kept: %v, %v", l.Lease(), err)
 		}
-		adopted, err := w.client("n0:5625").Adopt(bg, "k", l.Token(), time.Hour)
-		if err != nil || adopted.Lease() != time.Minute {
-			t.Errorf("adopted: %v, %v", adopted.Lease(), err)
+		granted, _, err := w.client("n0:5625").Keep(bg, "k", l.Token(), time.Hour)
+		if err != nil || granted != time.Minute {
+			t.Errorf("kept by its token: %v, %v", granted, err)
 		}
 	})
 }

@@ -40,7 +40,6 @@ func TestALockOutlivesTheMemoryOfItsKey(t *testing.T) {
 		"Acquire":    func(_ *world, c *Client, key string) (*Lock, error) { return c.Acquire(bg, key) },
 		"TryAcquire": func(_ *world, c *Client, key string) (*Lock, error) { return c.TryAcquire(bg, key) },
 		"Resume":     func(w *world, c *Client, key string) (*Lock, error) { return c.Resume(bg, key, detached(w)) },
-		"Adopt":      func(w *world, c *Client, key string) (*Lock, error) { return c.Adopt(bg, key, detached(w), 0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(w *world) {
@@ -160,9 +159,10 @@ func TestErrorsAndEventsOutliveTheMemoryOfTheirKey(t *testing.T) {
 			var memory lender
 			key := memory.lend("k")
 			second := func(_ any, err error) error { return err }
+			_, _, keepErr := c.Keep(ctx, key, 7, 0)
 			errs := []error{
 				second(c.Acquire(ctx, key)), second(c.AcquireAll(ctx, []string{key})), second(c.Holder(ctx, key)),
-				second(c.Resume(ctx, key, 7)), second(c.Adopt(ctx, key, 7, 0)), second(c.RunOnce(ctx, key, Period{}, noWork)),
+				second(c.Resume(ctx, key, 7)), keepErr, second(c.RunOnce(ctx, key, Period{}, noWork)),
 				c.Release(ctx, key, 7), c.Lead(ended, key, noWork),
 			}
 			memory.overwrite()

@@ -59,8 +59,7 @@ func (l *Lock) Token() uint64 { return l.grant.Token() }
 
 // Shared reports whether others may hold the key at the same time, by [Share] or
 // [Shared]. The guards of package fence compare the token of such a lock and
-// don't remember it. It is false after [Client.Adopt], as no server tells;
-// [Client.Resume] takes it from its options.
+// don't remember it. No server tells it, so [Client.Resume] takes it from its options.
 func (l *Lock) Shared() bool { return l.grant.IsShared() }
 
 // Lease returns the lease as the server granted it last: it may be shorter

@@ -14,7 +14,7 @@ func heldBy(fields string) func(c *sconn, r request4) {
 		switch {
 		case r.op == opW:
 			c.send("W %s 7 20 1%s", r.key, fields)
-		case r.op != opA:
+		case r.op != opA, strings.Contains(r.key, "#resumed-"):
 			obliging(c, r)
 		case r.wait != 0:
 			time.AfterFunc(max(r.wait, time.Millisecond), func() { c.send("T %s%s", r.key, fields) })
@@ -68,15 +68,15 @@ func TestLongWaitIsLogged(t *testing.T) {
 		count  int
 		text   string
 	}{
-		"acquire":      {backupFields, one, 1, `still waiting" key=k holder="` + backupText + `"`},
-		"older server": {"", one, 0, "still waiting"},
-		"two keys":     {backupFields, many(2), 2, backupText},
-		"many keys":    {backupFields, many(30), 10, backupText},
-		"lead":         {backupFields, func(c *Client) { termOf(c) }, 0, "still waiting"},
-		"once":         {backupFields, func(c *Client) { _, _ = c.RunOnce(bg, "k", Every(time.Hour), nil, Wait(time.Minute)) }, 1, backupText},
-		"own name":     {" held=1 by=" + defaultName(), one, 1, "s; the holder has the name of this process\""},
+		"acquire":   {backupFields, one, 1, `still waiting" key=k holder="` + backupText + `"`},
+		"no fields": {"", one, 0, "still waiting"},
+		"two keys":  {backupFields, many(2), 2, backupText},
+		"many keys": {backupFields, many(30), 10, backupText},
+		"lead":      {backupFields, func(c *Client) { termOf(c) }, 0, "still waiting"},
+		"once":      {backupFields, func(c *Client) { _, _ = c.RunOnce(bg, "k", Every(time.Hour), nil, Wait(time.Minute)) }, 1, backupText},
+		"own name":  {" held=1 by=" + defaultName(), one, 1, "s; the holder has the name of this process\""},
 		"own token": {backupFields, func(c *Client) {
-			_, _ = c.Adopt(bg, "k", 7, 0)
+			_, _ = c.Resume(bg, "k", 7)
 			one(c)
 		}, 1, "the holder is this process"},
 	} {

@@ -93,35 +93,3 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 		}
 	}
 }
-
-// Adopt takes a grant over of which only key and token are known, such as one
-// that another process was given, and returns its lock: it is a [Lock.Keep]
-// by that process's successor. The lease ends after lease from now; 0 asks
-// for the server's default, and the server may grant less. The token is all
-// that a server asks for. Nothing tells the process that had the grant before:
-// that one should [Lock.Detach] it, or its own keeps may shorten the lease.
-//
-// Adopt does not renew the lock, and does not protect against a second taker: if two
-// callers adopt one grant, both hold it with one token. The errors are those of
-// [Client.Resume], except [ErrAlreadyResumed].
-//
-// Deprecated: Call [Client.Resume], which renews the lock and lets only one caller have it.
-func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
-	key = strings.Clone(key) // the lock outlives the call
-	err := checkGrant(key, token)
-	if err != nil {
-		return nil, notDone("keep", key, err)
-	}
-	err = c.checkKeep(ctx, key, nil, lease)
-	if err != nil {
-		return nil, err
-	}
-	options := machine.Options{Lease: lease, MaxHold: c.cfg.maxHold}
-	isNew := false
-	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { isNew = m.Adopt(call, key, token, &options) })
-	l := lockOf(result.Grant)
-	if l != nil && isNew {
-		l.observe(ctx)
-	}
-	return l, result.Err
-}

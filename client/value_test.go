@@ -232,7 +232,7 @@ func TestDetach(t *testing.T) {
 		if got := s.seen("KR"); len(got) > 0 {
 			t.Errorf("after Detach: %v", got)
 		}
-		l, err := w.client("n0:5625").Adopt(bg, key, token, time.Minute)
+		l, err := w.client("n0:5625").Resume(bg, key, token)
 		check(t, err)
 		check(t, l.Release(bg))
 	})

@@ -32,7 +32,7 @@ const page = "https://github.com/stile-lock/stile/blob/main/tools/vet/README.md#
 
 // Functions of the client, as called names them.
 var (
-	acquires = []string{"(*client.Client).Acquire", "(*client.Client).TryAcquire", "(*client.Client).Adopt", "(*client.Client).Resume", "(*client.Client).AcquireAll"}
+	acquires = []string{"(*client.Client).Acquire", "(*client.Client).TryAcquire", "(*client.Client).Resume", "(*client.Client).AcquireAll"}
 	// These call a function while its lock is held.
 	holding = []string{
 		"(*client.Client).Do", "(*client.Client).DoAll", "(*client.Client).RunIfFree", "(*client.Client).Lead",

@@ -27,7 +27,7 @@ type Grant struct {
 	isRevoked bool
 	// isPassedOn: it was detached, perhaps after its loss.
 	isPassedOn bool
-	// isUnconfirmed: it is being resumed, and expires is only how long its first keep tries.
+	// isUnconfirmed: only its key and token are known, and expires is only how long its first keep tries.
 	isUnconfirmed bool
 	isOutstanding bool
 	events        events

@@ -43,7 +43,10 @@ func (m *Machine) Resume(call *Call, key string, token uint64, options *Options,
 	if old != nil {
 		old.end(ErrDetached)
 	}
-	g := m.newUnconfirmed(key, token, options)
+	g := m.newUnconfirmed(key, token, options.Lease)
+	g.maxHold = options.MaxHold
+	g.enter(m.keys.use(key))
+	g.schedule()
 	g.claim = claim
 	claim.resumed = g
 	g.isShared = options.Share != 0
@@ -61,34 +64,31 @@ func (m *Machine) Resume(call *Call, key string, token uint64, options *Options,
 	g.keepFor(first, options.Lease)
 }
 
-// Adopt is Resume without a claim and without renewal. If the client holds the grant itself, Adopt keeps that one.
-func (m *Machine) Adopt(call *Call, key string, token uint64, options *Options) (isNew bool) {
-	g := m.keys.of[key].find(token)
-	isNew = g == nil
-	if isNew {
-		g = m.newUnconfirmed(key, token, options)
+// KeepToken is Keep for a grant that is known by key and token. It finishes with a [Grant] that tells the new lease.
+// Unless the client holds the grant itself, that one is known to no other call, and is never held.
+func (m *Machine) KeepToken(call *Call, key string, token uint64, lease time.Duration) {
+	call.Grant = m.keys.of[key].find(token)
+	if call.Grant != nil {
+		m.Keep(call, call.Grant, lease)
+		return
 	}
-	first := m.delegate(call, func(first *Call) {
-		if first.failure != nil {
-			g.failUnconfirmed(first.failure)
-		} else {
-			call.Grant = g
+	g := m.newUnconfirmed(key, token, lease)
+	call.Grant = g
+	only := m.delegate(call, func(only *Call) {
+		if only.failure != nil {
+			g.failUnconfirmed(only.failure)
 		}
-		m.finish(call, first.failure)
+		m.finish(call, only.failure)
 	})
-	m.Keep(first, g, options.Lease)
-	return isNew
+	g.keepFor(only, lease)
 }
 
 // newUnconfirmed makes the grant for a token that no server has confirmed yet.
-func (m *Machine) newUnconfirmed(key string, token uint64, options *Options) *Grant {
+func (m *Machine) newUnconfirmed(key string, token uint64, lease time.Duration) *Grant {
 	g := m.newGrant(key, token)
 	g.isUnconfirmed = true
-	g.asked = options.Lease.Truncate(time.Millisecond)
+	g.asked = lease.Truncate(time.Millisecond)
 	g.expires = m.now + DeliverFor
-	g.maxHold = options.MaxHold
-	g.enter(m.keys.use(key))
-	g.schedule()
 	return g
 }
 

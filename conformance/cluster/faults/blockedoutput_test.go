@@ -52,7 +52,7 @@ func (tr *trial) blockedOutput() {
 	tr.stderr.stop()
 	link.cut()
 	// To the holder, this is like a renewal whose answer was lost.
-	_, err := tr.rival.Adopt(tr.t.Context(), blockedKey, token, blockedLease+timeToTell) //nolint:staticcheck // Resume would also take the claim
+	_, _, err := tr.rival.Keep(tr.t.Context(), blockedKey, token, blockedLease+timeToTell)
 	ok(tr.t, err)
 	tr.until("the rival gets the key", func() bool { return len(entries) > 0 })
 	tr.judgeEntry(<-entries)

@@ -184,10 +184,10 @@ type grant struct {
 	Expires   time.Time `json:"expires"`
 }
 
-func grantOf(l *client.Lock) grant {
-	left := time.Until(l.Expires())
+func grantOf(key string, token uint64, expires time.Time) grant {
+	left := time.Until(expires)
 	return grant{
-		jsonKey: jsonKeyOf(l.Key()), Token: l.Token(), TokenText: strconv.FormatUint(l.Token(), 10),
+		jsonKey: jsonKeyOf(key), Token: token, TokenText: strconv.FormatUint(token, 10),
 		Lease: left.Truncate(time.Millisecond).Seconds(), Expires: time.Now().Add(left).UTC(),
 	}
 }
@@ -241,7 +241,8 @@ func (k *acquireCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	g := grantOf(lock.Lock(k.Key))
+	own := lock.Lock(k.Key)
+	g := grantOf(k.Key, own.Token(), own.Expires())
 	write := func() error {
 		if k.JSON {
 			return a.json(g)
@@ -288,19 +289,15 @@ func (k *keepCommand) Run(a *app) error {
 	}
 	defer c.Close()
 	warnIfShortened := k.lookAtLease(a, c)
-	// The lock is not released here: keep only renews it.
-	var lock *client.Lock
-	err = a.deliver(func(ctx context.Context) (err error) {
-		lock, err = c.Adopt(ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
-		return err
-	})
+	lock := &leaseByToken{client: c, key: k.Key, token: k.Token}
+	err = a.deliver(func(ctx context.Context) error { return lock.Keep(ctx, k.Lease) })
 	if err != nil {
 		return err
 	}
 	a.warnIfCut(lock, k.Lease)
 	warnIfShortened()
 	if k.JSON {
-		_, err = printGrant(func() error { return a.json(grantOf(lock)) }, lock.Expires(), nil)
+		_, err = printGrant(func() error { return a.json(grantOf(k.Key, k.Token, lock.Expires())) }, lock.Expires(), nil)
 	}
 	return err
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"time"
+
+	"github.com/stile-lock/stile/client"
 )
 
 // grantedLease is the part of a lock that cutLease needs.
@@ -10,6 +12,28 @@ type grantedLease interface {
 	Lease() time.Duration
 	Expires() time.Time
 	Keep(ctx context.Context, lease time.Duration) error
+}
+
+// leaseByToken is the lease of a lock that stile renews without holding it.
+type leaseByToken struct {
+	client  *client.Client
+	key     string
+	token   uint64
+	granted time.Duration
+	expires time.Time
+}
+
+func (l *leaseByToken) Lease() time.Duration { return l.granted }
+func (l *leaseByToken) Expires() time.Time   { return l.expires }
+
+// Keep leaves the last lease in place if it fails.
+func (l *leaseByToken) Keep(ctx context.Context, lease time.Duration) error {
+	granted, expires, err := l.client.Keep(ctx, l.key, l.token, lease)
+	if err == nil {
+		l.granted = granted
+		l.expires = expires
+	}
+	return err
 }
 
 // askAgain is the timeout of the renewal that finds out the servers' maximum
