@@ -46,7 +46,7 @@ func TestTimeoutAndHolderNameTheHolder(t *testing.T) {
 		s.script(heldBy(""))
 		_, err = c.TryAcquire(bg, "k")
 		if strings.Contains(err.Error(), "held") {
-			t.Errorf("with an older server: %v", err)
+			t.Errorf("with a server that does not name the holder: %v", err)
 		}
 	})
 }
