@@ -3,8 +3,13 @@
 package main
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 func acquired(t *testing.T, env []string, args ...string) (token string) {
@@ -42,6 +47,29 @@ func TestKeepWarnsIfItsDefaultShortensTheLease(t *testing.T) {
 	keepsQuietly(t, env, "shared", "--token", acquired(t, env, "shared", "--shared"))
 }
 
+// withoutValues returns the address of a relay that takes the profile value out of the node's hello (SPEC.md 10.1).
+func withoutValues(t *testing.T, node string) string {
+	t.Helper()
+	r, err := relay.Start(relay.Config{Targets: []string{node}, Carry: func(client, server *net.TCPConn) error {
+		go func() {
+			_, _ = io.Copy(server, client) // Either end may close first.
+			_ = server.CloseWrite()
+		}()
+		for answers := bufio.NewScanner(server); answers.Scan(); {
+			_, err := io.WriteString(client, strings.Replace(answers.Text(), ",value", "", 1)+"\n")
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Close)
+	return r.Addr
+}
+
 func TestKeepWorksWhereItMayNotAskForTheHolder(t *testing.T) {
 	t.Parallel()
 	t.Run("at a limit of connections", func(t *testing.T) {
@@ -49,8 +77,8 @@ func TestKeepWorksWhereItMayNotAskForTheHolder(t *testing.T) {
 		// The job's own stile has both connections.
 		run(t, env, "lock", "k", "--", stile, "keep", "k", "--json").want(t, 0, "lease_s")
 	})
-	t.Run("on a node without values", func(t *testing.T) {
-		env := nodesOf(t, programsOf(t, "37bce33")+"/stiled", 1)
+	t.Run("on a server without values", func(t *testing.T) {
+		env := []string{"STILE_ADDRS=" + withoutValues(t, startNode(t).addr)}
 		keepsQuietly(t, env, "k", "--token", acquired(t, env, "k", "--lease", "10m"))
 	})
 }
