@@ -26,9 +26,6 @@ var composedAddresses = []string{
 	"docs/security.md",
 	// stilevet appends the name of an analyzer to the address of its page.
 	"tools/vet/README.md#deadrelease",
-	"tools/vet/README.md#deafdo",
-	"tools/vet/README.md#directive",
-	"tools/vet/README.md#droppederr",
 	"tools/vet/README.md#lostlock",
 	"tools/vet/README.md#unusedtoken",
 }
