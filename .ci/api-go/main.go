@@ -61,11 +61,20 @@ func breaks(oldDir, newDir string) ([]string, error) {
 	var found []string
 	for _, change := range apidiff.Changes(merge(before), merge(after)).Changes {
 		if !change.Compatible {
-			name, what, _ := strings.Cut(methodPackage.ReplaceAllString(change.Message, ""), ": ")
-			found = append(found, notation.ReplaceAllString(name, "")+": "+what)
+			found = append(found, reword(change.Message))
 		}
 	}
 	return found, nil
+}
+
+// reword begins a message of apidiff with the name that the upgrade step must have.
+func reword(message string) string {
+	name, change, _ := strings.Cut(methodPackage.ReplaceAllString(message, ""), ": ")
+	// One change of an interface would otherwise need a step for each type that has implemented it.
+	if contract, found := strings.CutPrefix(change, "no longer implements "); found {
+		name, change = contract, "no longer implemented by "+notation.ReplaceAllString(name, "")
+	}
+	return notation.ReplaceAllString(name, "") + ": " + change
 }
 
 // load returns the libraries of the released modules in the workspace dir.

@@ -109,3 +109,16 @@ func TestOnlyDocumentedPackagesCount(t *testing.T) {
 		t.Errorf("got %q, error %v", found, err)
 	}
 }
+
+func TestANarrowerInterfaceIsOneBreak(t *testing.T) {
+	const types = "type Status int\ntype Peer int\n"
+	found, err := breaks(checkout(t, types+"type Guard any", ""), checkout(t, types+"type Guard interface{ Do() }", ""))
+	if err != nil || len(found) == 0 {
+		t.Fatalf("got %q, error %v", found, err)
+	}
+	for _, finding := range found {
+		if !strings.HasPrefix(finding, "client/node.Guard") {
+			t.Errorf("%q does not name the interface", finding)
+		}
+	}
+}
