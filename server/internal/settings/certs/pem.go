@@ -12,7 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/userfile"
 )
 
-const wantPEM = "PEM, saved as UTF-8 with LF or CRLF line ends"
+const wantPEM = "PEM, saved as UTF-8 with LF or CRLF line ends, with each -----BEGIN at the start of a line"
 
 // blockBegins matches the first line of a block, unless that block is commented out.
 var blockBegins = regexp.MustCompile(`(?m)^[^#\n]*-----BEGIN`)
@@ -30,9 +30,9 @@ func readPEM(name string) (text []byte, blocks []*pem.Block, err error) {
 	begun := len(blockBegins.FindAllIndex(text, -1))
 	switch {
 	case len(blocks) == 0:
-		return nil, nil, fmt.Errorf("%s has no certificate or key: want %s, with a line that begins with -----BEGIN", name, wantPEM)
+		return nil, nil, fmt.Errorf("%s has no certificate or key: want %s", name, wantPEM)
 	case len(blocks) < begun:
-		return nil, nil, fmt.Errorf("%s: %d of its %d PEM blocks can't be read: restore a block that is cut off, and remove any indentation or byte order mark before -----BEGIN", name, begun-len(blocks), begun)
+		return nil, nil, fmt.Errorf("%s: %d of its %d PEM blocks can't be read: restore a block that is cut off, and put each -----BEGIN at the start of a line, without a byte order mark", name, begun-len(blocks), begun)
 	}
 	return text, blocks, nil
 }

@@ -36,6 +36,7 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 		{"CR", strings.ReplaceAll(one+two, "\n", "\r"), "LF or CRLF line ends"},
 		{"joined with marks", mark + one + mark + two, "1 of its 2 PEM blocks"},
 		{"joined without a line end", two + strings.TrimSpace(one) + two, "2 of its 3 PEM blocks"},
+		{"only joined blocks", strings.TrimSpace(one) + two, "each -----BEGIN at the start of a line"},
 		{"cut off", one[:100] + "\n" + two, "1 of its 2 PEM blocks"},
 		{"half written", one + two[:100], "1 of its 2 PEM blocks"},
 		{"indented", one + "  " + two + one, "1 of its 3 PEM blocks"},
