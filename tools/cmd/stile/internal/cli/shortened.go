@@ -10,7 +10,7 @@ import (
 const holderPatience = 50 * time.Millisecond
 
 // lookAtLease comes before a renewal, and returns the function that warns if the default of --lease has shortened the lease.
-// The renewal doesn't depend on the answer: an old node has none, and a node at a limit serves only renewals (SPEC.md 11.5).
+// The renewal doesn't depend on the answer: a server without the profile value has none, and a node at a limit serves only renewals (SPEC.md 11.5).
 func (k *keepCommand) lookAtLease(a *app, c *client.Client) (warnIfShortened func()) {
 	if a.given["lease"] > 0 {
 		return func() {}
