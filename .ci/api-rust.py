@@ -13,8 +13,8 @@ FAILURE = re.compile(r"^--- failure (\w+):.*?^Failed in:\n((?:  [^\n]+\n)+)", re
 def name_in(finding: str) -> str:
     """Returns the item's path. If the tool words a finding in another way, the whole finding is the name."""
     text = re.sub(r",? (previously )?in (file )?\S+:\d+.*", "", finding.strip())
-    text = re.sub(r"^field (\w+) of (?:struct|variant) (\S+)", r"\2::\1", text)
-    text = re.sub(r"^(?:field|variant) (\S+?)[.:](\w+)$", lambda m: f"{m[1].rstrip(':')}::{m[2]}", text)
+    text = re.sub(r"^(?:field|method) (\w+) of (?:struct|variant|trait) (\S+)", r"\2::\1", text)
+    text = re.sub(r"^(?:field|variant) (\w+)[.:](\w+)$", r"\1::\2", text)
     path = re.search(r"\w+(::\w+)+", text)
     return "stile_lock::" + (path[0] if path else text).removeprefix("stile_lock::")
 
