@@ -21,7 +21,8 @@ def findings(java_class: ElementTree.Element) -> list[str]:
         found += [f"{name}: {change}" for change in changes(java_class, f"{path}/compatibilityChanges")]
     for path in ["constructors/constructor", "methods/method", "fields/field"]:
         for member in java_class.iterfind(path):
-            found += [f"{name}.{member.attrib['name']}: {change}" for change in changes(member, ".//compatibilityChanges")]
+            member_name = f"{name}.{member.attrib['name']}"
+            found += [f"{member_name}: {change}" for change in changes(member, ".//compatibilityChanges")]
     # japicmp's verdict on the class holds, even if it gives its reason in another place.
     if not found and "false" in (java_class.attrib["binaryCompatible"], java_class.attrib["sourceCompatible"]):
         return [f"{name}: incompatible"]
