@@ -8,6 +8,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
@@ -105,7 +106,7 @@ func (s *Sim) twist(payload []byte) []byte {
 			case noWitness:
 				m.Sees = 0
 			case priorityAlone:
-				if m.Role != cluster.Active {
+				if m.Role != contract.Active {
 					m.Position = replication.Position{}
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
@@ -21,10 +22,10 @@ func TestPromotion(t *testing.T) {
 	n := w.nodes[0]
 	n.disk.epochHangs = 200 * time.Millisecond
 	n.start()
-	if w.run(100 * time.Millisecond); n.proc.active() || n.proc.mode == cluster.Serve || len(n.disk.pending) != 1 {
+	if w.run(100 * time.Millisecond); n.proc.active() || n.proc.mode == contract.Serve || len(n.disk.pending) != 1 {
 		t.Fatalf("active before the epoch is stored: %+v", n.status())
 	}
-	w.until("it serves", func() bool { return n.proc.mode == cluster.Serve })
+	w.until("it serves", func() bool { return n.proc.mode == contract.Serve })
 	want := n.proc.position()
 	want.Pos++
 	if token := n.acquire("k", ""); fencing.Epoch(token) != n.disk.epoch.N || fencing.Node(token) != 0 {
@@ -621,7 +622,7 @@ func TestOfferOfKnown(t *testing.T) {
 }
 
 // lagOf is the lag of a peer, -1 if it has no record of the term.
-func lagOf(p cluster.PeerStatus) int {
+func lagOf(p contract.PeerStatus) int {
 	if p.Lag == nil {
 		return -1
 	}

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/serving/admin"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
@@ -189,7 +189,7 @@ func (s *Service) adminConfig(addr string, host Host) admin.Config {
 func (s *Service) Node() *node.Node { return s.runtime.Node() }
 
 // Status returns the state of the cluster as this node sees it.
-func (s *Service) Status() cluster.Status { return s.runtime.Status() }
+func (s *Service) Status() contract.Status { return s.runtime.Status() }
 
 // Failed delivers the reason why the node can't go on.
 func (s *Service) Failed() <-chan error { return s.failed }

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
@@ -59,7 +59,7 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 func (s *Service) awaitActive() error {
 	for begin := time.Now(); ; {
 		switch now := s.Status(); {
-		case now.Role == cluster.Active.String():
+		case now.Role == contract.Active.String():
 			return nil
 		case now.CannotPersist && time.Since(begin) > 10*time.Second:
 			return errors.New("the state directory can't be written: see the error above")

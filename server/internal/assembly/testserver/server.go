@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/assembly/service"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/spelling"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
@@ -176,7 +176,7 @@ func (s *Server) settle() (active int, err error) {
 			switch {
 			case serves && active < 0 && (s.quorum || !status.Sync || len(status.InSync) == running-1):
 				active = i
-			case status.Role == cluster.Active.String() || redirect == "" || !status.Complete:
+			case status.Role == contract.Active.String() || redirect == "" || !status.Complete:
 				behind = append(behind, fmt.Sprintf("node %d is %s (%s)", i, status.Role, status.Reason))
 			}
 		}
@@ -333,7 +333,7 @@ func (s *Server) end(i int, how func(*service.Service)) {
 func (s *Server) killAll() {
 	for _, last := range []bool{false, true} {
 		for i, n := range s.nodes {
-			if n != nil && (last || n.Status().Role != cluster.Active.String()) {
+			if n != nil && (last || n.Status().Role != contract.Active.String()) {
 				s.end(i, (*service.Service).Kill)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
@@ -49,12 +50,12 @@ func TestComesToRest(t *testing.T) {
 		}
 		for _, n := range w.nodes {
 			switch {
-			case n == active && n.mode == Serve && n.m.commitPosition() >= n.position.Pos:
+			case n == active && n.mode == contract.Serve && n.m.commitPosition() >= n.position.Pos:
 			case n == active:
 				t.Fatalf("%d is active, but in mode %v, and answers up to %d of %v\n%s", n.id, n.mode, n.m.commitPosition(), n.position, w.tail())
-			case n.m.role != Standby || n.mode != Redirect || int(n.modeTo) != active.id:
+			case n.m.role != contract.Standby || n.mode != contract.Redirect || int(n.modeTo) != active.id:
 				t.Fatalf("%d is %v, in mode %s, while %d is active\n%s", n.id, n.m.role, n.showMode(), active.id, w.tail())
-			case len(n.feeds) > 0 || slices.ContainsFunc(n.m.Status().Peers, func(p PeerStatus) bool { return p.Replicating }):
+			case len(n.feeds) > 0 || slices.ContainsFunc(n.m.Status().Peers, func(p contract.PeerStatus) bool { return p.Replicating }):
 				t.Fatalf("%d feeds others, by its own word or in truth, while %d is active\n%s", n.id, active.id, w.tail())
 			case n.position != active.position || active.m.byID[uint8(n.id)].acked != n.position:
 				t.Fatalf("%d is at %v, acknowledged %v, while %d is at %v\n%s", n.id, n.position,
@@ -99,7 +100,7 @@ func (w *world) fault(t *rapid.T) {
 	case what == 16:
 		a.how = rapid.SampledFrom([]string{"ok", "slow", "fails"}).Draw(t, "disk")
 		w.printf("---- disk %d %s", a.id, a.how)
-	case what == 17 && a.m != nil && a.m.role == Active && a.mode == Serve:
+	case what == 17 && a.m != nil && a.m.role == contract.Active && a.mode == contract.Serve:
 		a.position.Pos += uint64(rapid.SampledFrom([]int{1, 10, 2000}).Draw(t, "records"))
 	case what == 18 && a.up() && w.now-origin > 2*time.Second:
 		w.printf("---- stop %d", a.id)
@@ -133,7 +134,7 @@ func (w *world) wellAgain() {
 func (w *world) activeNode(t *rapid.T) *node {
 	var found *node
 	for _, n := range w.nodes {
-		if n.m.role != Active {
+		if n.m.role != contract.Active {
 			continue
 		}
 		if found != nil {

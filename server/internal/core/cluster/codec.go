@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -76,7 +77,7 @@ func valid(m Message) bool {
 	var epochs []replication.Epoch
 	switch m := m.(type) {
 	case *Heartbeat:
-		if m.Role > Active || m.FailureTimeout < uint64(time.Millisecond) || m.FailureTimeout > uint64(time.Hour) {
+		if m.Role > contract.Active || m.FailureTimeout < uint64(time.Millisecond) || m.FailureTimeout > uint64(time.Hour) {
 			return false
 		}
 		epochs = []replication.Epoch{m.Position.Term, m.Epoch, m.Known}
@@ -93,12 +94,12 @@ func valid(m Message) bool {
 	case *Go:
 		epochs = []replication.Epoch{m.Position.Term}
 	case *Fetch:
-		return max(m.From, m.To) <= MaxID
+		return max(m.From, m.To) <= contract.MaxID
 	case *Offer:
-		if max(m.From, m.To) > MaxID {
+		if max(m.From, m.To) > contract.MaxID {
 			return false
 		}
 		epochs = []replication.Epoch{m.Epoch}
 	}
-	return !slices.ContainsFunc(epochs, func(e replication.Epoch) bool { return e.N > 1<<31-1 || e.Node > MaxID })
+	return !slices.ContainsFunc(epochs, func(e replication.Epoch) bool { return e.N > 1<<31-1 || e.Node > contract.MaxID })
 }

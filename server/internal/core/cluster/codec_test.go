@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -24,7 +25,7 @@ var samples = []struct {
 	want string // hex
 }{
 	{&Heartbeat{
-		Incarnation: 0x1234, Role: Active, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300},
+		Incarnation: 0x1234, Role: contract.Active, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300},
 		Epoch: replication.Epoch{N: 1001, Node: 2},
 		Known: replication.Epoch{N: 1002, Node: 3}, Stopping: true, NoSavedEpoch: true, Reach: 0x8001,
 		Sees: 0x4002,
@@ -81,7 +82,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"an unknown type", []byte{byte(len(newMessage)), 1}},
 		{"a frame of the stream", []byte{0x80, 1, 2, 3}},
 		{"a byte too many", append(Append(nil, &Join{Stream: 1}), 0)},
-		{"a role that is none", status(func(s *Heartbeat) { s.Role = Active + 1 })},
+		{"a role that is none", status(func(s *Heartbeat) { s.Role = contract.Active + 1 })},
 		{"a fetch by node 16", Append(nil, &Fetch{From: 16})},
 		{"no failure timeout", status(func(s *Heartbeat) { s.FailureTimeout = 0 })},
 		{"a failure timeout of nothing", status(func(s *Heartbeat) { s.FailureTimeout = uint64(time.Millisecond) - 1 })},
@@ -129,7 +130,7 @@ func genMessage(t *rapid.T) Message {
 	switch newMessage[rapid.IntRange(1, len(newMessage)-1).Draw(t, "type")]().(type) {
 	case *Heartbeat:
 		return &Heartbeat{
-			Incarnation: rapid.Uint64().Draw(t, "incarnation"), Role: Role(rapid.IntRange(0, int(Active)).Draw(t, "role")),
+			Incarnation: rapid.Uint64().Draw(t, "incarnation"), Role: contract.Role(rapid.IntRange(0, int(contract.Active)).Draw(t, "role")),
 			Position: genPosition(t, "position"), Epoch: genEpoch(t, "epoch"), Known: genEpoch(t, "known"),
 			Stopping: rapid.Bool().Draw(t, "stopping"), CannotPersist: rapid.Bool().Draw(t, "cannot persist"),
 			NoSavedEpoch: rapid.Bool().Draw(t, "no saved epoch"), Diverged: rapid.Bool().Draw(t, "diverged"), Paused: rapid.Bool().Draw(t, "paused"), Sync: rapid.Bool().Draw(t, "sync"),

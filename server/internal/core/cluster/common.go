@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -47,7 +48,7 @@ func (m *Member) makeCommon(at replication.Position) bool {
 func (m *Member) shareDescent() {
 	term := m.Position().Term
 	for _, p := range m.peers {
-		sameTable := p.state.Role == Active && p.state.Position.Term == term && !m.actions.Diverged()
+		sameTable := p.state.Role == contract.Active && p.state.Position.Term == term && !m.actions.Diverged()
 		if p.descends && sameTable {
 			m.descends = true
 		}

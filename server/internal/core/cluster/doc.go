@@ -32,7 +32,6 @@
 //   - member.go: the state of a node, and its events
 //   - term.go: how a node becomes active, and steps down
 //   - replica.go, feed.go: the table and the streams that keep it in step
-//   - contract.go: the names that this package shares with package quorum
 //   - environment.go: the interfaces to the outside
 //   - message.go, codec.go: the messages between nodes
 //   - status.go, wait.go: what an operator sees

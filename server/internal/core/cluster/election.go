@@ -23,8 +23,8 @@ type election struct {
 	asked        Time // when the question was asked
 	staleAnswers bool // the others answered while one peer was undecided, so their answers may be old
 	failedDonors uint16
-	due          [MaxPeers]Time // since when each node should have become active
-	skipped      uint16         // ids of nodes that did not, though due
+	due          [contract.MaxPeers]Time // since when each node should have become active
+	skipped      uint16                  // ids of nodes that did not, though due
 	candidacy    *candidacy
 	wait         electionWait // as of the latest step
 }
@@ -45,7 +45,7 @@ func (e *election) begin(now Time) {
 }
 
 // interrupt ends an election without a result. The nodes that were skipped stay so.
-func (e *election) interrupt() { e.deciding, e.due = false, [MaxPeers]Time{} }
+func (e *election) interrupt() { e.deciding, e.due = false, [contract.MaxPeers]Time{} }
 
 // end is called when some node is active.
 func (e *election) end() {
@@ -122,8 +122,8 @@ func (m *Member) standbyRules() {
 
 // finishJoining makes a joining node a standby.
 func (m *Member) finishJoining() {
-	if m.role == Joining {
-		m.role, m.why = Standby, "" // the status says whether another node is active
+	if m.role == contract.Joining {
+		m.role, m.why = contract.Standby, "" // the status says whether another node is active
 	}
 }
 
@@ -133,7 +133,7 @@ func (m *Member) finishJoining() {
 func (m *Member) liveActive() *peer {
 	var found *peer
 	for _, p := range m.peers {
-		if p.reached != live || p.state.Role != Active || p.mismatch {
+		if p.reached != live || p.state.Role != contract.Active || p.mismatch {
 			continue
 		}
 		if m.follow != nil && m.follow.peer == p.id {
@@ -252,7 +252,7 @@ func (m *Member) decide() electionWait {
 	switch c := m.election.candidacy; {
 	case c == nil:
 		if !m.epochs.cannotPersist && m.takeEpoch(toPromote) {
-			m.role, m.election.candidacy = Candidate, new(candidacy)
+			m.role, m.election.candidacy = contract.Candidate, new(candidacy)
 		}
 	case !c.stored:
 	case c.epoch.Less(m.epochs.known):
@@ -270,7 +270,7 @@ func (m *Member) decide() electionWait {
 
 // blocksElection reports whether the peer has an incompatible list, and may be active.
 func (p *peer) blocksElection() bool {
-	return p.mismatch && (p.reached == live && p.state.Role == Active || p.reached == gone && !p.refused)
+	return p.mismatch && (p.reached == live && p.state.Role == contract.Active || p.reached == gone && !p.refused)
 }
 
 // whyElected is the reason of a node that becomes active without a handoff.
@@ -387,6 +387,6 @@ func (m *Member) withdraw(why string) {
 	if m.election.candidacy == nil {
 		return
 	}
-	m.election.candidacy, m.role, m.election.deciding = nil, Standby, false
+	m.election.candidacy, m.role, m.election.deciding = nil, contract.Standby, false
 	m.log(slog.LevelInfo, "this node does not become active", slog.String("reason", why))
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -15,12 +16,12 @@ func TestCandidateWithdrawsForANodeThatComesFirst(t *testing.T) {
 	w.pass(2 * time.Second)
 	w.nodes[0].crash()
 	w.pass(500 * time.Millisecond)
-	if role := w.nodes[2].m.Role(); role != Candidate {
+	if role := w.nodes[2].m.Role(); role != contract.Candidate {
 		t.Fatalf("node 2 is %v", role)
 	}
 	w.heal(1, 2)
 	w.until("2 log: peer connected peer=1")
-	if role := w.nodes[2].m.Role(); role != Standby {
+	if role := w.nodes[2].m.Role(); role != contract.Standby {
 		t.Errorf("node 2 is %v beside a candidate of higher priority", role)
 	}
 }

@@ -57,7 +57,7 @@ type actions interface {
 	Committed(pos uint64)
 	// SetMode sets how clients are answered. active is the id for Redirect. No
 	// client is answered by the old mode after it returns.
-	SetMode(mode Mode, active uint8)
+	SetMode(mode contract.Mode, active uint8)
 
 	// BeginMerge makes the table stand still, to send or to merge an offer. Called again,
 	// it prepares for another offer. EndMerge lets the table serve, and returns how many rows

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -131,7 +132,7 @@ func (s *epochs) takeEnded(now Time, e replication.Epoch, err error) (why purpos
 
 // learn notes an epoch that another node knows.
 func (m *Member) learn(e replication.Epoch) {
-	if t := &m.epochs.tokens; m.role == Active && t.epoch.Less(e) && e != t.ahead {
+	if t := &m.epochs.tokens; m.role == contract.Active && t.epoch.Less(e) && e != t.ahead {
 		t.overtaken = true
 	}
 	m.epochs.know(e)
@@ -169,7 +170,7 @@ func (m *Member) notePersisted(err error) {
 	case err != nil && !m.epochs.cannotPersist:
 		m.epochs.cannotPersist = true
 		text := "an epoch can't be stored: this node can't become active"
-		if m.role == Active {
+		if m.role == contract.Active {
 			text = "an epoch can't be stored: this node serves no longer than its tokens last"
 		}
 		m.log(slog.LevelError, text, slog.Any("error", err))
@@ -212,7 +213,7 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 func (m *Member) activeStored(why purpose, e replication.Epoch, start uint32, err error) {
 	t := &m.epochs.tokens
 	switch {
-	case m.role != Active:
+	case m.role != contract.Active:
 		return
 	case err != nil && why == toReserve:
 		m.handoffs.notBefore = 0 // another node must take over soon
@@ -276,7 +277,7 @@ func (m *Member) mayOvertake() bool {
 // outbiddingProblems reports that mayOvertake holds this node back, so that its clients wait.
 func (m *Member) outbiddingProblems() []string {
 	atLimit := m.epochs.overtakenUntil-m.now >= (overtakeBurst-1)*overtakeEvery
-	if m.role != Active || !atLimit {
+	if m.role != contract.Active || !atLimit {
 		return nil
 	}
 	return []string{"another node is active too, and the two can't merge their locks: " +

@@ -38,7 +38,7 @@ func (m *Member) standInReady() bool {
 
 func (m *Member) failbackProblems(p *peer) []string {
 	failures := p.failbacks.Failures(m.now)
-	waits := m.role == Active && p.rank < m.rank && m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole
+	waits := m.role == contract.Active && p.rank < m.rank && m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole
 	if !waits || failures < contract.ReportedFailures {
 		return nil
 	}

@@ -18,15 +18,15 @@ type peer struct {
 	dialed   Time // when the last dial began
 	nextDial Time
 
-	incarnation, before uint64    // of the present process, and of the one before it
-	known               bool      // state is of this incarnation
-	advertise, list     string    // its address and its list of peers, from its latest hello
-	peers               List      // that list, nil if it is unknown
-	differs             []string  // settings that differ, as logged
-	state               Heartbeat // its latest one
-	mismatch            bool      // its list of peers is incompatible
-	clockAhead          int64     // seconds by which its clock was ahead of this node's in that heartbeat
-	speaks, toldVersion int       // see version.go
+	incarnation, before uint64        // of the present process, and of the one before it
+	known               bool          // state is of this incarnation
+	advertise, list     string        // its address and its list of peers, from its latest hello
+	peers               contract.List // that list, nil if it is unknown
+	differs             []string      // settings that differ, as logged
+	state               Heartbeat     // its latest one
+	mismatch            bool          // its list of peers is incompatible
+	clockAhead          int64         // seconds by which its clock was ahead of this node's in that heartbeat
+	speaks, toldVersion int           // see version.go
 
 	heard       Time // when the last message or data came
 	silentSince Time // see silence
@@ -157,7 +157,7 @@ func (m *Member) incompatiblePeer(p *peer) bool {
 
 // hasNoTable reports whether this node has no table of any term, as after its start.
 func (m *Member) hasNoTable() bool {
-	return m.role != Active && m.Position() == (replication.Position{}) && !m.actions.Diverged()
+	return m.role != contract.Active && m.Position() == (replication.Position{}) && !m.actions.Diverged()
 }
 
 // checkLinks dials peers without a link, and resets silent links. A message that such a
@@ -241,8 +241,8 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 		p = m.addUnlisted(id)
 	}
 	advertise, list := string(hello.Advertise), string(hello.Peers)
-	if i, ok := m.cfg.Peers.Index(id); ok && Canonical(m.cfg.Peers[i].Addr) != Canonical(advertise) {
-		if err := m.listConflict(list); err != nil && m.role == Joining {
+	if i, ok := m.cfg.Peers.Index(id); ok && contract.Canonical(m.cfg.Peers[i].Addr) != contract.Canonical(advertise) {
+		if err := m.listConflict(list); err != nil && m.role == contract.Joining {
 			m.failList(id, list, err)
 		}
 		if p.wrong != hello.Incarnation {
@@ -290,7 +290,7 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 		p.dialing = false
 		// The peer has answered the handshake, so it ran after the dial began.
 		p.echo = max(p.echo, p.dialed)
-		if hello.Role == Active || hello.Sees != 0 {
+		if hello.Role == contract.Active || hello.Sees != 0 {
 			p.incompatible = m.now // until the link is live; it may never be
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
@@ -16,7 +17,7 @@ import (
 // stream. The goroutines that write to the links fetch it.
 type feeds struct {
 	fed  atomic.Uint32 // ids of the peers with a stream, as bits
-	each [MaxPeers]struct {
+	each [contract.MaxPeers]struct {
 		mu      sync.Mutex
 		sender  *replication.Sender
 		stream  uint64

@@ -108,7 +108,7 @@ func (m *Member) handOff() {
 	case h.prepared && m.now-h.since > h.hold:
 		m.abortHandoff("the standbys did not catch up in time")
 		m.handoffs.backOff(m.now)
-	case h.prepared && m.answers.mode == Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
+	case h.prepared && m.answers.mode == contract.Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
 		// A failback is not urgent, so it waits for all standbys in sync. One that
 		// lacks a record would need the whole table again.
 		m.sendGo(h, p)
@@ -203,7 +203,7 @@ func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	}
 	m.learn(msg.Above)
 	f := m.follow
-	if m.role != Standby || m.stop.begun || m.epochs.cannotPersist ||
+	if m.role != contract.Standby || m.stop.begun || m.epochs.cannotPersist ||
 		f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
 		m.send(p.id, &Prepared{ID: msg.ID})
 		return
@@ -250,14 +250,14 @@ func (m *Member) receivePrepared(p *peer, msg *Prepared) {
 func (m *Member) receiveGo(p *peer, msg *Go) {
 	s := m.handoffs.prepared
 	m.handoffs.prepared = nil
-	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stop.begun ||
+	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != contract.Standby || m.stop.begun ||
 		m.follow == nil || m.follow.peer != p.id ||
 		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.epochs.known) || m.hasRival(p) {
 		m.log(slog.LevelWarn, "rejected stale handoff", slog.Int("peer", int(p.id)))
 		return
 	}
 	m.election.noteActive(m.now)
-	p.state.Role = Standby // as its next heartbeat will say
+	p.state.Role = contract.Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
 	if m.handoffs.keepsRole = s.keep; s.keep {
 		m.why = "an operator chose this node"
@@ -268,6 +268,6 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 // before Go arrived, and was told that this one is a standby.
 func (m *Member) hasRival(giver *peer) bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
-		return p != giver && p.usable() && (p.state.Role == Candidate || p.state.Role == Active)
+		return p != giver && p.usable() && (p.state.Role == contract.Candidate || p.state.Role == contract.Active)
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // request is the handoff that an operator has asked for.
@@ -18,14 +20,14 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	m.advanceClock(now)
 	defer m.step()
 	switch {
-	case m.role != Active:
-		return 0, ErrNotActive
+	case m.role != contract.Active:
+		return 0, contract.ErrNotActive
 	case to == int(m.cfg.Self):
 		return m.cfg.Self, nil
 	}
 	p := m.best(m.closeBehind)
-	if to != AnyNode {
-		if to < 0 || to > MaxID || m.byID[to] == nil {
+	if to != contract.AnyNode {
+		if to < 0 || to > contract.MaxID || m.byID[to] == nil {
 			return 0, fmt.Errorf("there is no node with the id %d in the active node's --peers: name a node of that list", to)
 		}
 		p = m.byID[to]
@@ -35,7 +37,7 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	} else if p == nil {
 		return 0, errors.New(m.noSuccessor())
 	}
-	m.handoffs.request = &request{p, m.now + RequestLasts}
+	m.handoffs.request = &request{p, m.now + contract.RequestLasts}
 	return p.id, nil
 }
 

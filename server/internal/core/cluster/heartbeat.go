@@ -3,6 +3,8 @@ package cluster
 import (
 	"log/slog"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // sendHeartbeats sends heartbeats: at their interval, at once to a peer that asked something,
@@ -56,7 +58,7 @@ func (m *Member) heartbeat() Heartbeat {
 		Reach: bit(m.cfg.Self), // the previous release takes a node without this bit for one that offers no table
 		Ask:   m.election.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
 	}
-	if m.role == Active {
+	if m.role == contract.Active {
 		s.Epoch = m.epochs.tokens.top()
 	}
 	for _, p := range m.peers {
@@ -64,7 +66,7 @@ func (m *Member) heartbeat() Heartbeat {
 			continue
 		}
 		s.Reach |= bit(p.id)
-		if p.state.Role == Active && m.now-p.heard <= m.witnessFor() {
+		if p.state.Role == contract.Active && m.now-p.heard <= m.witnessFor() {
 			s.Sees |= bit(p.id)
 		}
 	}
@@ -81,7 +83,7 @@ func (m *Member) witnessFor() time.Duration {
 
 func (m *Member) receiveHello(p *peer, hello *Hello) {
 	p.advertise, p.list = string(hello.Advertise), string(hello.Peers)
-	p.peers, _ = Parse(p.list) // checkList reports an error
+	p.peers, _ = contract.Parse(p.list) // checkList reports an error
 	m.receiveHeartbeat(p, &hello.Heartbeat)
 }
 
@@ -114,7 +116,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if s.Ask > p.theirAsk {
 		p.theirAsk, p.answerNow = s.Ask, true
 	}
-	if s.Role == Active {
+	if s.Role == contract.Active {
 		m.election.noteActive(m.now)
 		m.election.predecessor = p
 	} else if m.seesOther(s) {
@@ -133,7 +135,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		m.learn(s.Known)
 		m.learn(s.Epoch)
 	}
-	if m.role != Active && (s.Role == Active || m.seesOther(s)) {
+	if m.role != contract.Active && (s.Role == contract.Active || m.seesOther(s)) {
 		// It has what it lacked, or receives it from the active node.
 		m.stopStream(p)
 	}

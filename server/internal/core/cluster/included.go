@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -43,7 +44,7 @@ func (in *included) has(at replication.Position) bool {
 func (m *Member) hasOtherChanges(p *peer) bool {
 	at := p.state.Position
 	switch {
-	case !p.usable() || p.state.Role == Active:
+	case !p.usable() || p.state.Role == contract.Active:
 		return false
 	case !m.isListed(p): // it may have locks whose release is forgotten
 		return false
@@ -51,7 +52,7 @@ func (m *Member) hasOtherChanges(p *peer) bool {
 		return !p.merged
 	case at == (replication.Position{}):
 		return false
-	case m.role == Active && at.Term == m.term.epoch:
+	case m.role == contract.Active && at.Term == m.term.epoch:
 		return false
 	}
 	return !m.included.has(at)
@@ -60,7 +61,7 @@ func (m *Member) hasOtherChanges(p *peer) bool {
 // noteMerged records that this table now includes the peer's. It is called when the whole offer has arrived.
 func (m *Member) noteMerged(g *merging) {
 	p := g.with
-	if !p.usable() || p.state.Role == Active {
+	if !p.usable() || p.state.Role == contract.Active {
 		return // it may go on granting
 	}
 	p.merged = p.state.Diverged

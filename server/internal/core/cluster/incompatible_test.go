@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // TestIncompatible starts and kills nodes with two kinds of settings, which allow no link
@@ -40,7 +42,7 @@ func TestIncompatible(t *testing.T) {
 		w.tick(5*time.Second, true)
 		var has, serves *node
 		for _, n := range w.nodes {
-			if n.m != nil && n.mode == Serve {
+			if n.m != nil && n.mode == contract.Serve {
 				serves = n
 			}
 			if n.m != nil && !n.m.hasNoTable() {
@@ -60,7 +62,7 @@ func TestIncompatible(t *testing.T) {
 			incarnation(w.nodes[0])
 		}
 		w.tick(max(time.Second, w.nodes[0].m.startupEnds-w.now+w.cfg.Heartbeat), true)
-		if w.nodes[0].mode != Serve {
+		if w.nodes[0].mode != contract.Serve {
 			t.Fatalf("0 is alone, and does not serve\n%s", w.tail())
 		}
 	})

@@ -48,7 +48,7 @@ func (m *Member) commit() {
 
 // commitPosition is the position up to which changes may be answered.
 func (m *Member) commitPosition() uint64 {
-	if !m.cfg.Sync || m.role != Active {
+	if !m.cfg.Sync || m.role != contract.Active {
 		return 1<<64 - 1
 	}
 	c := uint64(1<<64 - 1)

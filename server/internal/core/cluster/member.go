@@ -10,11 +10,16 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
+var _ contract.Member = (*Member)(nil)
+
+// Time is the node's monotonic clock. It also runs while the machine sleeps.
+type Time = contract.Time
+
 // Config is what [New] needs to know of the node and its cluster.
 type Config struct {
-	Self        uint8  // id of this node
-	Peers       List   // with this node
-	Incarnation uint64 // a random number of this process
+	Self        uint8         // id of this node
+	Peers       contract.List // with this node
+	Incarnation uint64        // a random number of this process
 
 	Heartbeat, FailureTimeout, StartupTimeout, StopTimeout time.Duration
 	// FailbackDelay is how long a node of higher priority must have been ready
@@ -67,7 +72,7 @@ type Member struct {
 	rank  int    // of this node
 	list  string // Config.Peers
 	peers []*peer
-	byID  [MaxPeers]*peer
+	byID  [contract.MaxPeers]*peer
 
 	now       Time
 	beat      uint64 // number of the last heartbeat
@@ -77,7 +82,7 @@ type Member struct {
 
 	startupEnds Time // of the startup timeout, in which pauses don't count
 
-	role Role
+	role contract.Role
 	why  string // the reason for the role
 	term term   // the present one, or the last in which this node was active
 
@@ -105,7 +110,7 @@ type Member struct {
 }
 
 // New returns a member that is joining. It does nothing before the first Tick.
-func New(cfg Config, env Environment, table Table, now Time) *Member {
+func New(cfg Config, env Environment, table contract.Table, now Time) *Member {
 	r := newReplica(&cfg, env, table)
 	m := newMember(cfg, r, now)
 	m.replica, r.addr = r, m.Addr
@@ -164,10 +169,10 @@ func (m *Member) Addr(id uint8) string {
 }
 
 // Role is the node's role.
-func (m *Member) Role() Role { return m.role }
+func (m *Member) Role() contract.Role { return m.role }
 
 // Active reports whether the node is active.
-func (m *Member) Active() bool { return m.role == Active }
+func (m *Member) Active() bool { return m.role == contract.Active }
 
 // Position is the log position of the table.
 func (m *Member) Position() replication.Position { return m.actions.Position() }
@@ -304,7 +309,7 @@ func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error
 	m.advanceClock(now)
 	if p := m.byID[id]; p != nil {
 		p.heard = m.now
-		if p.known && p.state.Role == Active {
+		if p.known && p.state.Role == contract.Active {
 			m.election.noteActive(m.now)
 		}
 	}
@@ -349,12 +354,12 @@ func (m *Member) applyRules() {
 	m.shareDescent()
 	m.storeKnown()
 	m.confirmRole()
-	if m.role == Active {
+	if m.role == contract.Active {
 		m.activeRules()
 	} else {
 		m.standbyRules()
 	}
-	if m.role == Active {
+	if m.role == contract.Active {
 		m.keepInSync(m.noteBehind())
 	}
 	m.startStreams()
@@ -368,7 +373,7 @@ func (m *Member) applyRules() {
 func (m *Member) activeRules() {
 	m.term.wasAlone = m.term.wasAlone || m.alone()
 	m.resolveSplitBrain()
-	if m.role != Active {
+	if m.role != contract.Active {
 		return
 	}
 	m.updateEpoch()

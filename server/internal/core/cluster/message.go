@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -17,7 +18,7 @@ type Message interface {
 // changed.
 type Heartbeat struct {
 	Incarnation uint64 // a random number of the process
-	Role        Role
+	Role        contract.Role
 
 	// Position is the sender's. Of an active it is of its own term.
 	Position replication.Position

@@ -1,11 +1,14 @@
 package cluster
 
-import "github.com/stile-lock/stile/server/internal/core/replication"
+import (
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
 
 // answers is how clients are answered.
 type answers struct {
 	set    bool // the table was told a mode
-	mode   Mode
+	mode   contract.Mode
 	active int // the id for Redirect
 
 	idle       bool // clients are neither served nor redirected to an active node whose table this node has
@@ -18,29 +21,29 @@ type answers struct {
 
 // chooseMode returns the mode, and the id for Redirect. Nothing else decides whether
 // clients are answered.
-func (m *Member) chooseMode() (Mode, int) {
-	if m.role == Active {
+func (m *Member) chooseMode() (contract.Mode, int) {
+	if m.role == contract.Active {
 		switch {
 		case m.stop.finished:
-			return Ending, 0
+			return contract.Ending, 0
 		case m.term.unconfirmed, // another node may be active since the pause
 			m.split.merging != nil,                                   // another node is active
 			m.epochs.tokens.overtaken,                                // another node may have granted greater tokens
 			m.handoffs.current != nil && m.handoffs.current.prepared: // the table must stand still
-			return Freeze, 0
+			return contract.Freeze, 0
 		}
-		return Serve, 0
+		return contract.Serve, 0
 	}
 	if m.handoffs.prepared != nil {
-		return Hold, 0
+		return contract.Hold, 0
 	}
 	if id := m.knownActive(); id >= 0 {
-		return Redirect, id
+		return contract.Redirect, id
 	}
 	if m.stop.finished {
-		return Ending, 0
+		return contract.Ending, 0
 	}
-	return Hold, 0
+	return contract.Hold, 0
 }
 
 // knownActive is the id of the node that says it is active, or that a peer has a
@@ -66,11 +69,11 @@ func (m *Member) witnessed() int {
 		if !p.usable() {
 			continue
 		}
-		for id := range MaxPeers {
+		for id := range contract.MaxPeers {
 			if p.state.Sees&bit(uint8(id)) == 0 || id == int(m.cfg.Self) {
 				continue // this node is not active
 			}
-			if q := m.byID[id]; q == nil || q.reached != live || q.state.Role == Active {
+			if q := m.byID[id]; q == nil || q.reached != live || q.state.Role == contract.Active {
 				return id
 			}
 		}
@@ -78,9 +81,9 @@ func (m *Member) witnessed() int {
 	return -1
 }
 
-// CutOff reports whether the active node is out of reach; see contract.NodeMember.
+// CutOff reports whether the active node is out of reach; see contract.Member.
 func (m *Member) CutOff() bool {
-	if m.answers.mode != Redirect {
+	if m.answers.mode != contract.Redirect {
 		return false
 	}
 	p := m.byID[m.answers.active]
@@ -89,7 +92,7 @@ func (m *Member) CutOff() bool {
 
 // hasActiveTable reports whether this node has the table of the active node.
 func (m *Member) hasActiveTable() bool {
-	if m.role == Active {
+	if m.role == contract.Active {
 		return true
 	}
 	id := m.knownActive()
@@ -97,13 +100,13 @@ func (m *Member) hasActiveTable() bool {
 		return false
 	}
 	a := m.byID[id]
-	return a != nil && a.state.Role == Active && a.state.Position.Term == m.Position().Term
+	return a != nil && a.state.Role == contract.Active && a.state.Position.Term == m.Position().Term
 }
 
 // lag is how many changes of the active node this standby lacks, as of the last
 // heartbeat. It is 0 if this node does not have the table of the active node.
 func (m *Member) lag() uint64 {
-	if m.role == Active || !m.hasActiveTable() {
+	if m.role == contract.Active || !m.hasActiveTable() {
 		return 0
 	}
 	told := m.byID[uint8(m.knownActive())].state.Position.Pos
@@ -119,7 +122,7 @@ func (m *Member) receivesNothing() bool {
 func (m *Member) setMode() {
 	a := &m.answers
 	mode, at := m.chooseMode()
-	if a.idle = !(mode == Serve || mode == Redirect && m.hasActiveTable()); !a.idle {
+	if a.idle = !(mode == contract.Serve || mode == contract.Redirect && m.hasActiveTable()); !a.idle {
 		a.lastUseful = m.now
 	}
 	if position := m.Position(); position != a.appliedTo || m.lag() == 0 {

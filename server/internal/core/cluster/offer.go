@@ -1,6 +1,10 @@
 package cluster
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
+)
 
 // The side of a merge that sends its table: an active node of lower priority, or a standby that has other changes.
 
@@ -15,7 +19,7 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 		return
 	}
 	if m.split.merging == nil {
-		if m.role == Active {
+		if m.role == contract.Active {
 			m.log(slog.LevelWarn, "another node is active too: sending it the changes of this one", slog.Int("peer", int(from.id)))
 		}
 		m.split.merging = &merging{with: from, since: m.now, offers: true}
@@ -47,7 +51,7 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 // offersTo reports whether this node answers a Fetch of the peer. A standby answers only the node that it follows, so
 // that no other stream changes its table meanwhile.
 func (m *Member) offersTo(p *peer) bool {
-	if m.role == Active {
+	if m.role == contract.Active {
 		return m.yieldsTo(p) && m.pathToActive(p) != nil
 	}
 	return m.follow != nil && m.follow.peer == p.id && !m.follow.pull

@@ -3,6 +3,8 @@ package cluster
 import (
 	"log/slog"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // advanceClock sets the time at the beginning of every call, and notices if the node was
@@ -29,7 +31,7 @@ func (m *Member) advanceClock(now Time) {
 	if g := m.split.merging; g != nil {
 		g.heard = min(g.heard+gap, m.now) // the silence of a merge adds up too
 	}
-	if m.role == Active {
+	if m.role == contract.Active {
 		m.term.unconfirmed, m.term.paused = true, true
 		m.election.ask(m.now)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -21,7 +22,7 @@ func TestEachEventNoticesAPause(t *testing.T) {
 		active.m.WantEpoch(w.now)
 		w.now += 3 * time.Second
 		event(active)
-		if active.mode != Freeze {
+		if active.mode != contract.Freeze {
 			t.Errorf("%s: the node is in mode %v", name, active.mode)
 		}
 	}

@@ -1,5 +1,7 @@
 package cluster
 
+import "github.com/stile-lock/stile/server/internal/core/contract"
+
 // Nodes with different lists must still agree on their priority (priority-failover.md 11). Compatible lists order the
 // nodes that they share alike. The rules here are for the other nodes: one that was removed and runs again, or one that
 // is new to a node with an old list. No node can tell which of two lists is the newer one.
@@ -40,7 +42,7 @@ func (m *Member) electionRank(id uint8, listRank int) int {
 	if lacking == 0 {
 		return listRank
 	}
-	return lacking*MaxPeers + MaxID - int(id)
+	return lacking*contract.MaxPeers + contract.MaxID - int(id)
 }
 
 // addPeersOf adds the nodes of the peer's list that the peer reaches and this node doesn't know. A removed node and its

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
@@ -12,7 +13,7 @@ import (
 // decide, it does to the table and to the streams.
 type replica struct {
 	Environment
-	table   Table
+	table   contract.Table
 	addr    func(id uint8) string
 	keepLog int
 
@@ -39,7 +40,7 @@ type replica struct {
 	feeds  feeds
 }
 
-func newReplica(cfg *Config, env Environment, table Table) *replica {
+func newReplica(cfg *Config, env Environment, table contract.Table) *replica {
 	r := &replica{
 		Environment: env, table: table, keepLog: cfg.KeepLog,
 		receiver: replication.NewReceiver(replication.Position{}), from: -1,
@@ -112,9 +113,9 @@ func (r *replica) UseEpoch(e replication.Epoch, start uint32, ahead bool) {
 
 func (r *replica) Committed(pos uint64) { r.table.Committed(pos) }
 
-func (r *replica) SetMode(mode Mode, active uint8) {
+func (r *replica) SetMode(mode contract.Mode, active uint8) {
 	addr := ""
-	if mode == Redirect {
+	if mode == contract.Redirect {
 		addr = r.addr(active)
 	}
 	r.table.SetMode(mode, addr)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -18,7 +19,7 @@ import (
 func newMachine(cfg Config) *Member {
 	n := newWorld(3, cfg, func(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }).nodes[0]
 	n.feeds = map[int]uint64{}
-	cfg.Peers, cfg.Incarnation = List{{ID: 0, Addr: addr(0)}, {ID: 1, Addr: addr(1)}, {ID: 2, Addr: addr(2)}}, 1
+	cfg.Peers, cfg.Incarnation = contract.List{{ID: 0, Addr: addr(0)}, {ID: 1, Addr: addr(1)}, {ID: 2, Addr: addr(2)}}, 1
 	n.m = newMember(cfg, n, origin)
 	n.m.Tick(origin)
 	return n.m
@@ -169,21 +170,21 @@ func TestBadHello(t *testing.T) {
 		}
 		// A link from that peer changes nothing.
 		badHello(2, false)
-		if m.Role() != Joining || m.Status().Peers[1].Reachable || !m.Status().Peers[1].Incompatible {
+		if m.Role() != contract.Joining || m.Status().Peers[1].Reachable || !m.Status().Peers[1].Incompatible {
 			t.Fatalf("after %v: %+v", now-origin, m.Status())
 		}
 	}
 	if heard < 10 {
 		t.Errorf("it was dialed %d times", heard)
 	}
-	for m.Role() == Joining && now < origin+11*time.Second {
+	for m.Role() == contract.Joining && now < origin+11*time.Second {
 		now += 25 * time.Millisecond
 		m.Tick(now)
 		if dials() {
 			m.DialFailed(now, 2, true, false)
 		}
 	}
-	if m.Role() != Candidate {
+	if m.Role() != contract.Candidate {
 		t.Errorf("when nobody is there any more: %+v", m.Status())
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -213,7 +214,7 @@ func (w *world) run(a *arguments) {
 		a.end()
 	case "write":
 		n := a.running()
-		if n.m.role != Active {
+		if n.m.role != contract.Active {
 			w.fatalf("%d is not active", n.id)
 		}
 		n.position.Pos += uint64(a.number(a.next()))
@@ -372,7 +373,7 @@ func (n *node) showStatus() {
 	}
 	m := n.m
 	fmt.Fprintf(out, "%d %v, %s, at %v", n.id, m.role, n.showMode(), n.position)
-	if m.role == Active {
+	if m.role == contract.Active {
 		fmt.Fprintf(out, ", epoch %v, fork point %v", m.epochs.tokens.epoch, m.term.forkPoint)
 	}
 	fmt.Fprintf(out, ", known %v", m.epochs.known)
@@ -392,7 +393,7 @@ func (n *node) showStatus() {
 	if fed != 0 {
 		fmt.Fprintf(out, ", feeds %s", ids(fed))
 	}
-	if m.role == Active && m.cfg.Sync {
+	if m.role == contract.Active && m.cfg.Sync {
 		fmt.Fprintf(out, ", in sync %s", ids(m.inSync))
 		if c := m.commitPosition(); c != 1<<64-1 {
 			fmt.Fprintf(out, ", answers up to %d", c)

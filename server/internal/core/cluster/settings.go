@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // checkList compares the lists of peers (priority-failover.md 11).
@@ -17,7 +19,7 @@ func (m *Member) checkList(p *peer) {
 	err := m.listConflict(p.list)
 	p.mismatch = err != nil
 	switch {
-	case err != nil && m.role == Joining:
+	case err != nil && m.role == contract.Joining:
 		m.failList(p.id, p.list, err)
 	case err != nil:
 		m.log(slog.LevelError, "incompatible lists of peers: no data is exchanged", slog.Int("peer", int(p.id)),
@@ -31,11 +33,11 @@ func (m *Member) checkList(p *peer) {
 // listConflict returns why a peer's list conflicts with this node's, nil if it does
 // not.
 func (m *Member) listConflict(list string) error {
-	theirs, err := Parse(list)
+	theirs, err := contract.Parse(list)
 	if err != nil {
 		return err
 	}
-	return Compatible(m.cfg.Peers, theirs)
+	return contract.Compatible(m.cfg.Peers, theirs)
 }
 
 // listProblems reports a peer that would keep an election waiting, and that the operator may take for harmless.
@@ -51,7 +53,7 @@ func (m *Member) listProblems(p *peer) []string {
 // hasLeft reports whether the peer is not in this node's list, is gone, and gives no reason to think that it is active.
 // Such a peer has no effect, so the status doesn't show it.
 func (m *Member) hasLeft(p *peer) bool {
-	vanishedActive := p.state.Role == Active && !p.ended && !p.refused
+	vanishedActive := p.state.Role == contract.Active && !p.ended && !p.refused
 	mayBeActive := vanishedActive || m.incompatiblePeer(p) || p.blocksElection() || m.awaitedAtStart(p)
 	return !m.isListed(p) && p.reached == gone && !mayBeActive
 }

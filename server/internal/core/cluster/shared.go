@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
@@ -11,7 +12,7 @@ import (
 // of an offer to it, so that a merge costs no more while a third node is away.
 type shared struct {
 	all  progress
-	each [MaxPeers]progress // of the peer's present process
+	each [contract.MaxPeers]progress // of the peer's present process
 
 	keptFrom locktable.Time // the requests that have finished since then are kept for the peers
 	mostKept int

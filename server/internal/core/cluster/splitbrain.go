@@ -57,7 +57,7 @@ func (m *Member) resolveSplitBrain() {
 	m.findOtherTables()
 	g := m.split.merging
 	switch {
-	case g == nil || m.term.unconfirmed || m.answers.mode != Freeze:
+	case g == nil || m.term.unconfirmed || m.answers.mode != contract.Freeze:
 	case !g.begun:
 		g.begun, g.heard = true, m.now
 		m.do().BeginMerge()
@@ -68,7 +68,7 @@ func (m *Member) resolveSplitBrain() {
 	default:
 		m.fetchChanges(g)
 	}
-	if m.role == Active && m.split.merging == nil {
+	if m.role == contract.Active && m.split.merging == nil {
 		m.beginMerge() // before the node serves again
 	}
 }
@@ -156,13 +156,13 @@ func (m *Member) mergeProblems(p *peer) []string {
 // that sees it active. It returns nil if the peer is not known to be active.
 func (m *Member) pathToActive(p *peer) *peer {
 	switch {
-	case p.mismatch || p.reached == live && p.state.Role != Active:
+	case p.mismatch || p.reached == live && p.state.Role != contract.Active:
 		return nil
 	case p.reached == live:
 		return p
 	}
 	for _, w := range m.peers {
-		if w.usable() && w.state.Role != Active && w.state.Sees&bit(p.id) != 0 {
+		if w.usable() && w.state.Role != contract.Active && w.state.Sees&bit(p.id) != 0 {
 			return w
 		}
 	}
@@ -174,7 +174,7 @@ func (m *Member) pathToActive(p *peer) *peer {
 func (m *Member) activeComing() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
 		return p.reached != live && (p.in.up || p.out.up) && m.now-p.upAt <= m.cfg.FailureTimeout &&
-			p.known && p.state.Role == Active && !p.mismatch && m.yieldsTo(p)
+			p.known && p.state.Role == contract.Active && !p.mismatch && m.yieldsTo(p)
 	})
 }
 

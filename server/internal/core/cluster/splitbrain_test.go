@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -163,7 +164,7 @@ func TestNodeThatYieldsMergesNoStandby(t *testing.T) {
 	w.split(1, 0, 2, 3)
 	w.split(3, 0, 2)
 	w.pass(4 * time.Second)
-	if w.nodes[0].m.Role() != Active || w.nodes[2].m.Role() != Standby {
+	if w.nodes[0].m.Role() != contract.Active || w.nodes[2].m.Role() != contract.Standby {
 		t.Fatalf("node 2 does not follow node 0:\n%s", w.tail())
 	}
 	w.stall(3, 1)

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -56,7 +57,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 		return
 	}
 	p.ackedAt = m.now
-	if m.role == Active && a.Position.Term == m.term.epoch && p.acked.Term != m.term.epoch {
+	if m.role == contract.Active && a.Position.Term == m.term.epoch && p.acked.Term != m.term.epoch {
 		m.term.isolated = false
 		m.log(slog.LevelInfo, "standby has the lock table", slog.Int("peer", int(p.id)))
 	}
@@ -67,7 +68,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 // small and packets of the stream are large: most likely the network drops those.
 func (m *Member) noteStarved(p *peer) {
 	switch {
-	case m.role != Active || m.appliedBy(p) >= m.Position().Pos:
+	case m.role != contract.Active || m.appliedBy(p) >= m.Position().Pos:
 		p.starved = false
 	case !p.starved && p.feeding != 0 && p.behind != 0 && !p.state.CannotPersist &&
 		m.now-max(p.behind, p.ackedAt, p.fedSince, m.resumedAt) > 3*m.cfg.FailureTimeout:

@@ -1,6 +1,9 @@
 package cluster
 
-import "github.com/stile-lock/stile/server/internal/core/replication"
+import (
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
 
 // awaitedAtStart reports whether this node, which would become active with an empty lock table, must
 // wait for a peer without a link (priority-failover.md 1). A refused connection, a failed name lookup
@@ -25,7 +28,7 @@ func (m *Member) heardWithTable(p *peer) bool {
 	}
 	s := &p.state
 	couldTakeOver := s.Position != (replication.Position{}) && !s.CannotPersist
-	return s.Role == Active || m.seesOther(s) || couldTakeOver
+	return s.Role == contract.Active || m.seesOther(s) || couldTakeOver
 }
 
 // startsAlone reports whether a node that becomes active now can't tell if its cluster serves

@@ -4,18 +4,20 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 const waitsForActive = "it waits for a node to become active"
 
 // Status returns the present state.
-func (m *Member) Status() Status {
+func (m *Member) Status() contract.Status {
 	at := m.Position()
-	v := Status{
+	v := contract.Status{
 		Conflicts: m.counts.conflicts, Syncing: m.actions.Syncing(),
 		ID: m.cfg.Self, Rank: m.rank, Role: m.role.String(), Reason: m.why, Mode: m.answers.mode.String(),
 		Position: at.String(), Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N,
-		Promotions: m.counts.promotions, Handoffs: m.counts.handoffs, StepDowns: m.counts.stepDowns, Peers: []PeerStatus{},
+		Promotions: m.counts.promotions, Handoffs: m.counts.handoffs, StepDowns: m.counts.stepDowns, Peers: []contract.PeerStatus{},
 		Active: m.knownActive(), CannotPersist: m.epochs.cannotPersist, Stopping: m.stop.begun, Sync: m.cfg.Sync,
 		Starting: m.now-m.startedAt < m.cfg.FailureTimeout, // a longer wait for peers has the role Joining
 	}
@@ -23,7 +25,7 @@ func (m *Member) Status() Status {
 		v.Idle = m.now - m.answers.lastUseful
 	}
 	v.Complete, v.NoData = m.hasActiveTable(), m.receivesNothing()
-	if m.role == Active {
+	if m.role == contract.Active {
 		v.Active, v.Isolated = int(m.cfg.Self), m.term.isolated
 	} else if v.Complete {
 		behind := m.lag()
@@ -46,13 +48,13 @@ func (m *Member) Status() Status {
 	case oneWay >= 0 && v.Active < 0:
 		v.Reason = fmt.Sprintf("node %d connects to this node and may be active, but this node can't connect to it: see its problem", oneWay)
 		namesWait = true
-	case m.role == Candidate:
+	case m.role == contract.Candidate:
 		v.Reason = "it is about to become active"
-	case m.epochs.cannotPersist && m.role != Active && v.Active < 0:
+	case m.epochs.cannotPersist && m.role != contract.Active && v.Active < 0:
 		v.Reason = "it can't store epochs, so it can't become active"
 		namesWait = m.election.wait.text == waitForEpoch
 	case v.Reason != "":
-	case m.role == Joining:
+	case m.role == contract.Joining:
 		v.Reason = "it is waiting until each peer has answered or timed out"
 	case v.Active >= 0:
 		v.Reason = "another node is active"
@@ -60,7 +62,7 @@ func (m *Member) Status() Status {
 		v.Reason = waitsForActive
 	}
 	v.RoleReason = v.Reason
-	v.Waits = m.role != Active && m.election.wait.text != "" && !namesWait
+	v.Waits = m.role != contract.Active && m.election.wait.text != "" && !namesWait
 	if v.Waits {
 		if v.Reason == m.why && v.Active < 0 {
 			v.Reason = waitsForActive // why it once stepped down may name a node that is gone
@@ -69,7 +71,7 @@ func (m *Member) Status() Status {
 	}
 	if m.handoffs.current != nil {
 		v.Handoff = m.handoffs.current.why
-	} else if m.role == Active && !m.stop.begun && !m.handoffs.keepsRole {
+	} else if m.role == contract.Active && !m.stop.begun && !m.handoffs.keepsRole {
 		if back := m.noFailback(); back != "" {
 			v.Reason += "; " + back
 		}
@@ -80,7 +82,7 @@ func (m *Member) Status() Status {
 			continue // only the nodes that list this peer report it as unreachable
 		}
 		v.Problems = slices.Concat(v.Problems, m.failbackProblems(p), m.mergeProblems(p), m.listProblems(p))
-		pv := PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
+		pv := contract.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
 			Incompatible: m.incompatiblePeer(p) && (p.loggedIncompatible || !p.out.up)}
 		if p.reached == live {
 			pv.Role, pv.Epoch = p.state.Role.String(), p.state.Known.String()
@@ -100,7 +102,7 @@ func (m *Member) Status() Status {
 		if pv.Replicating && p.acked.Term == at.Term {
 			lag := at.Pos - min(at.Pos, p.acked.Pos)
 			pv.Lag = &lag
-			if m.role == Active {
+			if m.role == contract.Active {
 				behind := time.Duration(0)
 				if lag > 0 && p.behind != 0 {
 					behind = (m.now - p.behind).Round(time.Millisecond)
@@ -109,7 +111,7 @@ func (m *Member) Status() Status {
 				pv.LagSeconds = &s
 			}
 		}
-		if m.role == Active && m.inSync&bit(p.id) != 0 {
+		if m.role == contract.Active && m.inSync&bit(p.id) != 0 {
 			v.InSync = append(v.InSync, int(p.id))
 		}
 		v.Peers = append(v.Peers, pv)

@@ -3,6 +3,8 @@ package cluster
 import (
 	"log/slog"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // stop is how far a node is with its end.
@@ -60,11 +62,11 @@ func (m *Member) finishStop() {
 		return
 	}
 	switch {
-	case m.answers.set && m.answers.mode == Ending, m.answers.set && m.answers.mode == Redirect && m.role != Active:
+	case m.answers.set && m.answers.mode == contract.Ending, m.answers.set && m.answers.mode == contract.Redirect && m.role != contract.Active:
 		// The mode was set before, so all clients have been answered by it.
 		m.stop.done = true
 		m.do().Done()
-	case m.role != Active && (m.handoffs.handedTo < 0 || m.now-max(m.stop.since, m.election.lastActive) > m.cfg.FailureTimeout+time.Second):
+	case m.role != contract.Active && (m.handoffs.handedTo < 0 || m.now-max(m.stop.since, m.election.lastActive) > m.cfg.FailureTimeout+time.Second):
 		m.stop.finished = m.knownActive() < 0
 	}
 }

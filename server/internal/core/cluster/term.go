@@ -3,6 +3,7 @@ package cluster
 import (
 	"log/slog"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -31,7 +32,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	// The term is made from the state of a standby, so the role changes after it.
 	startsAlone := m.startsAlone()
 	m.term = term{began: m.now, beganAlone: m.alone(), epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
-	m.role, m.why = Active, why
+	m.role, m.why = contract.Active, why
 	if m.actions.Diverged() {
 		m.term.forkPoint = replication.Position{}
 	}
@@ -71,7 +72,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 
 // stepDown makes an active node a standby at the position.
 func (m *Member) stepDown(level slog.Level, at replication.Position, why string, attrs ...slog.Attr) {
-	m.role = Standby
+	m.role = contract.Standby
 	m.term.unconfirmed = false
 	m.split.merging = nil
 	m.handoffs.current = nil

@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
+)
 
 // MayBeSplit reports whether two nodes may be active at the moment, as far as this node can tell: some
 // peer is silent without having ended, several nodes say that they are active, or this node has reached none
@@ -10,7 +14,7 @@ func (m *Member) MayBeSplit() bool {
 	// older than the last one that the peer has echoed. Two heartbeats pass between a heartbeat and its echo.
 	recently := max(3*m.cfg.Heartbeat, m.cfg.FailureTimeout/2)
 	mayBeActive := 0
-	if m.role == Active {
+	if m.role == contract.Active {
 		mayBeActive++
 	}
 	for _, p := range m.peers {
@@ -19,13 +23,13 @@ func (m *Member) MayBeSplit() bool {
 		}
 		heard := p.usable() && m.now-p.echo <= recently && m.now-p.backAt > m.cfg.Heartbeat
 		ended := p.reached == gone && p.died() && m.now-p.refusedAt <= recently
-		saysActive := heard && p.state.Role == Active
+		saysActive := heard && p.state.Role == contract.Active
 		unknown := !heard && !ended
 		if saysActive || unknown {
 			mayBeActive++
 		}
 	}
-	servesIsolated := m.role == Active && m.term.isolated
+	servesIsolated := m.role == contract.Active && m.term.isolated
 	return mayBeActive > 1 || servesIsolated
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
@@ -19,7 +20,7 @@ func besideUnlisted(t *testing.T, list string) *world {
 }
 
 func (n *node) shows(id uint8) bool {
-	return slices.ContainsFunc(n.m.Status().Peers, func(p PeerStatus) bool { return p.ID == id })
+	return slices.ContainsFunc(n.m.Status().Peers, func(p contract.PeerStatus) bool { return p.ID == id })
 }
 
 // A standby tells beforehand that it would wait for a silent node with an incompatible list. The advice must help.
@@ -47,7 +48,7 @@ func TestSilentNodeWithAWrongListIsAProblem(t *testing.T) {
 		}
 		w.nodes[0].crash()
 		w.pass(time.Second)
-		if standby.mode != Serve {
+		if standby.mode != contract.Serve {
 			t.Errorf("%s: the standby has not taken over: %s", remedy, standby.m.Status().Reason)
 		}
 	}
@@ -76,7 +77,7 @@ func TestUnlistedNodeThatIsGone(t *testing.T) {
 		shown := standby.shows(2)
 		active.crash()
 		w.pass(5 * time.Second)
-		if waits := standby.mode != Serve; shown != c.matters || waits != c.matters {
+		if waits := standby.mode != contract.Serve; shown != c.matters || waits != c.matters {
 			t.Errorf("%s: the standby shows it: %t, and waits for it: %t", c.name, shown, waits)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
@@ -24,7 +25,7 @@ func (m *Member) agreeOnVersion() {
 	if m.version < m.cfg.MaxVersion && !m.stop.begun {
 		m.raiseVersion(m.commonVersion())
 	}
-	if m.version == versions.Oldest && m.role != Active {
+	if m.version == versions.Oldest && m.role != contract.Active {
 		return // a starting node must not raise its peers above one that it has not met yet
 	}
 	for _, p := range m.peers {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // Settings that should be the same on all nodes and are not are in the status, and are
@@ -83,7 +85,7 @@ func TestIdle(t *testing.T) {
 	w.nodes[0].crash()
 	w.tick(2*time.Second, true)
 	within("nobody serves", idle(1), 2*time.Second-tick, 2*time.Second+tick)
-	if !slices.Contains([]Role{Standby, Candidate}, w.nodes[1].m.Role()) {
+	if !slices.Contains([]contract.Role{contract.Standby, contract.Candidate}, w.nodes[1].m.Role()) {
 		t.Errorf("it is %v", w.nodes[1].m.Role())
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
@@ -63,7 +64,7 @@ type node struct {
 	ackDue      bool
 	storing     *replication.Epoch
 	taking      *taking
-	mode        Mode
+	mode        contract.Mode
 	modeTo      uint8
 	bans        []uint64
 	sent        [16]Message // the last one to each peer
@@ -134,8 +135,8 @@ func (n *node) start(failureTimeout time.Duration) {
 	n.incarnation = w.started
 	n.position, n.from, n.stream, n.began, n.feeds = replication.Position{}, -1, 0, 0, map[int]uint64{}
 	n.diverged, n.ackDue, n.storing, n.taking, n.leaving, n.asleep = false, false, nil, nil, false, 0
-	n.mode = Hold
-	list, err := Parse(n.peers)
+	n.mode = contract.Hold
+	list, err := contract.Parse(n.peers)
 	if err != nil {
 		w.fatalf("%v", err)
 	}
@@ -293,7 +294,7 @@ func (n *node) Committed(pos uint64) {
 	}
 }
 
-func (n *node) SetMode(mode Mode, active uint8) {
+func (n *node) SetMode(mode contract.Mode, active uint8) {
 	n.mode, n.modeTo = mode, active
 	n.printf("mode %s", n.showMode())
 }
@@ -330,7 +331,7 @@ func (n *node) use(e replication.Epoch) {
 }
 
 func (n *node) showMode() string {
-	if n.mode == Redirect {
+	if n.mode == contract.Redirect {
 		return fmt.Sprintf("redirect to %d", n.modeTo)
 	}
 	return n.mode.String()
@@ -390,7 +391,7 @@ func describe(from uint8, msg Message) (kind, text string) {
 
 func describeStatus(from uint8, s *Heartbeat) string {
 	text := fmt.Sprintf("status: %v at %v known %v", s.Role, s.Position, s.Known)
-	if s.Role == Active {
+	if s.Role == contract.Active {
 		text += fmt.Sprintf(" epoch %v", s.Epoch)
 	}
 	for _, f := range []struct {
@@ -582,7 +583,7 @@ func (w *world) flow(pick func(from, to *node) bool) (moved bool) {
 		moved = true
 		b.position, b.diverged, b.began, b.ackDue = a.position, false, stream, true
 		var epoch replication.Epoch
-		if a.m.role == Active {
+		if a.m.role == contract.Active {
 			epoch = a.m.epochs.tokens.epoch
 		}
 		b.m.streamed(w.now, uint8(a.id), epoch, nil)
@@ -660,7 +661,7 @@ func (w *world) rest() {
 func (w *world) checkServing() {
 	serving, count := "", 0
 	for _, n := range w.nodes {
-		if n.up() && n.mode == Serve {
+		if n.up() && n.mode == contract.Serve {
 			serving += fmt.Sprintf(" %d", n.id)
 			count++
 		}

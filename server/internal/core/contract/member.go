@@ -75,11 +75,6 @@ type Member interface {
 	Status() Status
 	// Addr is the address of a node, also for clients. It is empty if it is unknown.
 	Addr(id uint8) string
-}
-
-// NodeMember is what a node needs of its member. Member itself is released as cluster.SharedMember, so it can't grow.
-type NodeMember interface {
-	Member
 	// CutOff reports whether clients are redirected to a node that this one has not reached for about two failure
 	// timeouts. That is longer than a failover takes.
 	CutOff() bool

@@ -47,7 +47,7 @@ type Status struct {
 	// Starting: a peer may be unreachable only because this node has just started.
 	Starting bool `json:"-"`
 
-	// CutOff is what NodeMember.CutOff reports. The owner of the member sets it.
+	// CutOff is what Member.CutOff reports. The owner of the member sets it.
 	CutOff bool `json:"-"`
 
 	// Problems are further ones that an operator has to fix, each with its cause and what to do.

@@ -112,7 +112,7 @@ func (m *Member) witnessedLeader() *peer {
 	return nil
 }
 
-// CutOff reports whether the active node is out of reach; see contract.NodeMember.
+// CutOff reports whether the active node is out of reach; see contract.Member.
 func (m *Member) CutOff() bool {
 	active := m.byNode[m.clients.active]
 	return m.clients.redirected() && active != nil && !m.live(active)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
@@ -29,7 +29,7 @@ type site struct {
 
 // sitesOf prepares a cluster that does not run yet.
 func sitesOf(t *testing.T, nodes int, mode string) (sites []*site) {
-	var peers cluster.List
+	var peers contract.List
 	for id := range nodes {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -37,7 +37,7 @@ func sitesOf(t *testing.T, nodes int, mode string) (sites []*site) {
 		}
 		t.Cleanup(func() { _ = l.Close() })
 		sites = append(sites, &site{listener: l, logged: new(lines)})
-		peers = append(peers, cluster.Peer{ID: uint8(id), Addr: l.Addr().String()})
+		peers = append(peers, contract.Peer{ID: uint8(id), Addr: l.Addr().String()})
 	}
 	for i, s := range sites {
 		s.cfg = configOf(t, peers)
@@ -135,7 +135,7 @@ func TestTheLifeOfACluster(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			second.Leave(ctx)
-			if ctx.Err() != nil || second.Status().Role == cluster.Active.String() {
+			if ctx.Err() != nil || second.Status().Role == contract.Active.String() {
 				t.Errorf("after leaving: %v, %+v", ctx.Err(), second.Status())
 			}
 			second.Close()
@@ -185,7 +185,7 @@ func TestANodeAlone(t *testing.T) {
 	l, _ := start(t, cfg)
 	waitFor(t, "an epoch", func() bool { return l.Epoch() > 0 })
 	l.Leave(t.Context())
-	if l.Status().Role != cluster.Active.String() || l.Settings().Heartbeat == cfg.Heartbeat {
+	if l.Status().Role != contract.Active.String() || l.Settings().Heartbeat == cfg.Heartbeat {
 		t.Errorf("its role is %s, and its heartbeat %v", l.Status().Role, l.Settings().Heartbeat)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 )
 
@@ -31,7 +31,7 @@ func (env environment) Fail(reason string) { env.loop.fail(reason) }
 
 func (env environment) Done() { close(env.loop.mayEnd) }
 
-func (env environment) SetMode(mode cluster.Mode, active string) {
+func (env environment) SetMode(mode contract.Mode, active string) {
 	env.loop.cfg.Log.Debug("mode set", slog.String("mode", mode.String()), slog.String("active", active))
 	env.Node.SetMode(mode, active)
 }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
-// HandOff passes the active role to the node with the id, or to the next one for cluster.AnyNode. It returns
+// HandOff passes the active role to the node with the id, or to the next one for contract.AnyNode. It returns
 // when this node follows that one.
 func (l *Loop) HandOff(ctx context.Context, to int) (active uint8, err error) {
 	err = ErrStopped
@@ -16,7 +16,7 @@ func (l *Loop) HandOff(ctx context.Context, to int) (active uint8, err error) {
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.RequestLasts+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, contract.RequestLasts+time.Second)
 	defer cancel()
 	for !l.sendsClientsTo(active) {
 		select {
@@ -31,6 +31,6 @@ func (l *Loop) HandOff(ctx context.Context, to int) (active uint8, err error) {
 // sendsClientsTo reports whether the clients of this node reach the node with the id, which may be this one.
 func (l *Loop) sendsClientsTo(id uint8) bool {
 	s := l.Status()
-	settled := s.Mode == cluster.Redirect.String() || s.Mode == cluster.Serve.String()
+	settled := s.Mode == contract.Redirect.String() || s.Mode == contract.Serve.String()
 	return settled && s.Active == int(id)
 }

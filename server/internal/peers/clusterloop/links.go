@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/buildinfo"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/peers/peererr"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 	"github.com/stile-lock/stile/server/internal/system/ratelog"
@@ -184,11 +184,11 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 func (l *Loop) dialFailed(now time.Duration, e transport.Event, rejected *transport.RejectedError) {
 	l.noteDialFailure(e)
 	listIsWrong := rejected != nil && (rejected.Verdict == transport.WrongNode || rejected.Verdict == transport.SameNode)
-	if listIsWrong && l.member.Role() == cluster.Joining {
+	if listIsWrong && l.member.Role() == contract.Joining {
 		l.fail("the node at " + l.member.Addr(e.Peer) + " rejected this one: " + rejected.Reason + "; the peers list of this node is " + l.peers.String())
 	}
 	// If this node got ready through the other peers, the upgrade would go on until that one is alone, and becomes active too.
-	hasJustStarted := time.Duration(l.node.Now()) < l.cfg.FailureTimeout && l.member.Role() != cluster.Active
+	hasJustStarted := time.Duration(l.node.Now()) < l.cfg.FailureTimeout && l.member.Role() != contract.Active
 	if hasJustStarted && errors.Is(e.Err, transport.ErrVersion) {
 		l.fail(e.Err.Error())
 	}

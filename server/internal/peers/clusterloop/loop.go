@@ -26,8 +26,8 @@ var ErrStopped = errors.New("node: stopped")
 // Loop runs a member. Any goroutine may call its exported methods.
 type Loop struct {
 	cfg         Config
-	peers       cluster.List // with this node
-	self        cluster.Peer
+	peers       contract.List // with this node
+	self        contract.Peer
 	incarnation uint64
 
 	node      Node
@@ -37,7 +37,7 @@ type Loop struct {
 	writers   sync.WaitGroup  // the goroutines that write to the state directory
 
 	// The member, which is also one of the other two.
-	member   contract.NodeMember
+	member   contract.Member
 	priority *cluster.Member
 	quorum   *quorum.Member
 
@@ -57,7 +57,7 @@ type Loop struct {
 	version atomic.Int32 // the member's cluster version, for other goroutines
 
 	// As the node was last told. Only the loop uses them.
-	role      cluster.Role
+	role      contract.Role
 	otherTerm replication.Epoch
 }
 

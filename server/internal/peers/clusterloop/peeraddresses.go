@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 	"github.com/stile-lock/stile/server/internal/system/access"
 	"github.com/stile-lock/stile/server/internal/system/disk"
@@ -46,7 +46,7 @@ func (l *Loop) rememberAddresses(tc *transport.Config) {
 }
 
 // load reads the file, and forgets the nodes that are no longer listed.
-func (a *peerAddresses) load(peers cluster.List) (stored map[string]netip.Addr, err error) {
+func (a *peerAddresses) load(peers contract.List) (stored map[string]netip.Addr, err error) {
 	text, err := os.ReadFile(a.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

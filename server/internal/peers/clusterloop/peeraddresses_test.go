@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
-var namedPeers = cluster.List{{ID: 0, Addr: "a:1"}, {ID: 1, Addr: "b:1"}}
+var namedPeers = contract.List{{ID: 0, Addr: "a:1"}, {ID: 1, Addr: "b:1"}}
 
 func emptyPeerAddresses(dir string) *peerAddresses {
 	return &peerAddresses{path: filepath.Join(dir, peerAddressesFile), last: map[string]netip.Addr{}}

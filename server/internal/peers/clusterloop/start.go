@@ -11,6 +11,7 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/admit"
 	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
@@ -46,7 +47,7 @@ type Node interface {
 	With(shard int, f func(*locktable.Shard))
 	NewShard(shard int) *locktable.Shard
 	SetLog(*replication.Log)
-	SetMode(mode cluster.Mode, active string)
+	SetMode(mode contract.Mode, active string)
 	Committed(pos uint64)
 	Abandon()
 	Reset()
@@ -61,7 +62,7 @@ type Node interface {
 	LinkLost()
 
 	// RoleChanged and OtherBecameActive tell of events for operators.
-	RoleChanged(status cluster.Status)
+	RoleChanged(status contract.Status)
 	OtherBecameActive(addr string, epoch uint32)
 	// Problems returns the limits at which the node refuses clients.
 	Problems() []string
@@ -80,7 +81,7 @@ func New(cfg Config) *Loop {
 	}
 	if cfg.Self < 0 {
 		// A cluster of one, without heartbeats to wait for.
-		l.peers = cluster.List{{Addr: cfg.Addr.String()}}
+		l.peers = contract.List{{Addr: cfg.Addr.String()}}
 		l.self = l.peers[0]
 		cfg.Heartbeat, cfg.FailureTimeout = 4*time.Second, time.Minute
 	} else {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/accounts"
 	"github.com/stile-lock/stile/server/internal/core/admit"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/core/versions"
@@ -72,9 +72,9 @@ func (n *emptyNode) Reset()                                  {}
 func (n *emptyNode) SetCutOff(bool)                          {}
 func (n *emptyNode) SetSplit(bool)                           {}
 func (n *emptyNode) Passed(at time.Duration)                 { n.passed.Store(int64(at)) }
-func (n *emptyNode) SetMode(mode cluster.Mode, _ string)     { n.note("mode ", mode) }
+func (n *emptyNode) SetMode(mode contract.Mode, _ string)    { n.note("mode ", mode) }
 func (n *emptyNode) LinkLost()                               { n.note("link lost") }
-func (n *emptyNode) RoleChanged(s cluster.Status)            { n.note("role ", s.Role) }
+func (n *emptyNode) RoleChanged(s contract.Status)           { n.note("role ", s.Role) }
 func (n *emptyNode) OtherBecameActive(addr string, _ uint32) { n.note("active ", addr) }
 func (n *emptyNode) Problems() []string                      { return []string{limitReached} }
 
@@ -103,10 +103,10 @@ func (l *lines) String() string {
 func (l *lines) count(text string) int { return strings.Count(l.String(), text) }
 
 // unreachablePeers is a cluster in which nobody listens.
-var unreachablePeers = cluster.List{{ID: 0, Addr: "127.0.0.1:1"}, {ID: 1, Addr: "127.0.0.1:2"}}
+var unreachablePeers = contract.List{{ID: 0, Addr: "127.0.0.1:1"}, {ID: 1, Addr: "127.0.0.1:2"}}
 
 // configOf returns the default settings of the first of the peers, or of a node without any, with an empty state directory.
-func configOf(t *testing.T, peers cluster.List) Config {
+func configOf(t *testing.T, peers contract.List) Config {
 	t.Helper()
 	settings, err := config.Parse(nil, io.Discard)
 	if err != nil {

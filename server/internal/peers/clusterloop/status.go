@@ -3,16 +3,16 @@ package clusterloop
 import (
 	"slices"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // Status returns the state of the cluster as this node sees it.
-func (l *Loop) Status() (s cluster.Status) {
+func (l *Loop) Status() (s contract.Status) {
 	l.call(func() { s = l.status() })
 	return s
 }
 
-func (l *Loop) status() cluster.Status {
+func (l *Loop) status() contract.Status {
 	s := l.member.Status()
 	s.CutOff = l.member.CutOff()
 	s.Version, s.Speaks = l.member.Version(), l.cfg.MaxVersion

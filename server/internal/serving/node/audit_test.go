@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/settings/config"
@@ -86,7 +86,7 @@ func TestOnlyCommittedEventsAreRecorded(t *testing.T) {
 			log := replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
 			n.Table().Committed(0)
 			n.Table().SetLog(log)
-			n.Table().SetMode(cluster.Serve, "")
+			n.Table().SetMode(contract.Serve, "")
 			c := talkTo(t, n)
 			c.say("A k 0 30\nR k 1\nK k 1 30\nR k one")
 			expectLines(t, "before the commit, the audit log", audited(), "refusal k bad-request")
@@ -110,7 +110,7 @@ func TestOnlyCommittedEventsAreRecorded(t *testing.T) {
 func TestEventsAreMarkedWhileTwoNodesMayBeActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, audited := auditedNode(t, activeCluster(false))
-		n.Table().SetMode(cluster.Serve, "")
+		n.Table().SetMode(contract.Serve, "")
 		c := talkTo(t, n)
 		for i, key := range []string{"a", "b"} {
 			n.history.NoteSplit(n.now(), key == "b")
@@ -130,7 +130,7 @@ func TestEventsAreMarkedWhileTwoNodesMayBeActive(t *testing.T) {
 func TestALeaseFromBeforeASplitEndsUncertainly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, audited := auditedNode(t, activeCluster(false))
-		n.Table().SetMode(cluster.Serve, "")
+		n.Table().SetMode(contract.Serve, "")
 		c := talkTo(t, n)
 		c.want("A stale 0 30", "A stale 1")
 		c.want("A renewed 0 30", "A renewed 2")
@@ -152,7 +152,7 @@ func TestLocksThatAreHeldAtTheStopAreAudited(t *testing.T) {
 		want   []string
 	}{
 		"the only active node": {func(*Node) {}, []string{"grant job ann done", "held door ann", "held pool ann", "held pool ann"}},
-		"after a handoff":      {func(n *Node) { n.Table().SetMode(cluster.Redirect, "other:1") }, []string{"grant job ann done"}},
+		"after a handoff":      {func(n *Node) { n.Table().SetMode(contract.Redirect, "other:1") }, []string{"grant job ann done"}},
 		"a standby that knows no active node": {func(n *Node) {
 			for i := range shardCount {
 				n.Table().With(i, func(s *locktable.Shard) { s.Follow(n.now()) })
@@ -161,7 +161,7 @@ func TestLocksThatAreHeldAtTheStopAreAudited(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n, audited := auditedNode(t, activeCluster(false))
-			n.Table().SetMode(cluster.Serve, "")
+			n.Table().SetMode(contract.Serve, "")
 			c := talkTo(t, n)
 			for _, step := range [][2]string{
 				{"H 1 ann", "H 1"}, {"A door 0 30", "A door 1"}, {"A pool 0 30 /2", "A pool 2"}, {"A pool 0 30 /2", "A pool 3"},
@@ -210,7 +210,7 @@ func TestTheAuditLogWorksWithoutTheHistory(t *testing.T) {
 			n, audited := auditedNodeWith(t, Config{Config: with(func(c *config.Config) { c.History = "off" }), Cluster: activeCluster(quorum)})
 			log := replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
 			n.Table().SetLog(log)
-			n.Table().SetMode(cluster.Serve, "")
+			n.Table().SetMode(contract.Serve, "")
 			c := talkTo(t, n)
 			c.want("A k 0 30", "A k 1")
 			c.want("R k 1", "R k 1")

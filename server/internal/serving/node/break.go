@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -89,7 +89,7 @@ func (sh *shard) breakLock(now locktable.Time, key []byte, token uint64, by stri
 		_, b.Active = sh.serving()
 	}
 	switch {
-	case sh.admit.Mode == cluster.Redirect:
+	case sh.admit.Mode == contract.Redirect:
 		return b, ErrNotActive
 	case !served:
 		return b, ErrNoActive

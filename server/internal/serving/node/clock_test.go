@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/epochclock"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
@@ -38,7 +38,7 @@ func TestClocksThatDiffer(t *testing.T) {
 		"the first one's clock is ahead": {10 * time.Minute, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var list cluster.List
+			var list contract.List
 			var listeners [2]net.Listener
 			var dirs [2]string
 			var stores [2]*fencing.Store
@@ -48,7 +48,7 @@ func TestClocksThatDiffer(t *testing.T) {
 					t.Fatal(err)
 				}
 				dirs[id], listeners[id] = stateDir(t), l
-				list = append(list, cluster.Peer{ID: uint8(id), Addr: l.Addr().String()})
+				list = append(list, contract.Peer{ID: uint8(id), Addr: l.Addr().String()})
 			}
 			start := func(id int) (h *Runtime, kill func()) {
 				t.Helper()
@@ -81,7 +81,7 @@ func TestClocksThatDiffer(t *testing.T) {
 			}
 			token := func(h *Runtime) uint64 {
 				t.Helper()
-				for begin := time.Now(); h.Status().Role != cluster.Active.String(); time.Sleep(5 * time.Millisecond) {
+				for begin := time.Now(); h.Status().Role != contract.Active.String(); time.Sleep(5 * time.Millisecond) {
 					if time.Since(begin) > patience {
 						t.Fatalf("it is not active: %+v", h.Status())
 					}

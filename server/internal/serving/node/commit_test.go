@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
@@ -21,7 +21,7 @@ func clusterNode(t *testing.T) (n *Node, log *replication.Log) {
 	}})
 	log = replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
 	n.Table().SetLog(log)
-	n.Table().SetMode(cluster.Serve, "")
+	n.Table().SetMode(contract.Serve, "")
 	n.Table().Committed(log.Pos())
 	return n, log
 }
@@ -31,7 +31,7 @@ func clusterNode(t *testing.T) (n *Node, log *replication.Log) {
 // overtake an answer that does.
 func TestAnswersKeepTheirOrder(t *testing.T) {
 	// In each mode, standbys lag as well.
-	for _, mode := range []cluster.Mode{cluster.Serve, cluster.Hold, cluster.Freeze} {
+	for _, mode := range []contract.Mode{contract.Serve, contract.Hold, contract.Freeze} {
 		t.Run(mode.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, log := clusterNode(t)
@@ -41,7 +41,7 @@ func TestAnswersKeepTheirOrder(t *testing.T) {
 				c.hear("A k 1 30")
 				n.Table().SetMode(mode, "")
 				c.say("R k 1\nR k one\nK k 1 30\nK k 1\nA k 0 30\nA k 0\nC k n1\nC k")
-				n.Table().SetMode(cluster.Serve, "")
+				n.Table().SetMode(contract.Serve, "")
 				synctest.Wait()
 				n.Table().Committed(log.Pos())
 				want := map[string][]string{

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 func talkForwarded(t *testing.T, n *Node, tunnelFailed bool) *talk {
@@ -32,9 +32,9 @@ func TestYoungConnectionsAreRefusedFirst(t *testing.T) {
 		young.say("A k 0 60")
 		time.Sleep(3 * time.Second)
 
-		table.SetMode(cluster.Freeze, "")
+		table.SetMode(contract.Freeze, "")
 		demote(table)
-		table.SetMode(cluster.Redirect, "10.0.0.9:5625")
+		table.SetMode(contract.Redirect, "10.0.0.9:5625")
 		moved := time.Now()
 		holder.wantNext("closed")
 		old.wantNext("closed")
@@ -55,13 +55,13 @@ func TestYoungConnectionsAreRefusedFirst(t *testing.T) {
 // Behind the same address another node may serve, so a client that is refused in two rounds must dial again.
 func TestForwardedClientsDoNotStayUnserved(t *testing.T) {
 	for name, test := range map[string]struct {
-		mode         cluster.Mode
+		mode         contract.Mode
 		tunnelFailed bool
 		first        string
 		second       []string
 	}{
-		"no majority": {cluster.Refuse, false, "E A k no-active", []string{"E A k no-active", "closed"}},
-		"no tunnel":   {cluster.Redirect, true, "E A k no-active this node can't forward", []string{"closed"}},
+		"no majority": {contract.Refuse, false, "E A k no-active", []string{"E A k no-active", "closed"}},
+		"no tunnel":   {contract.Redirect, true, "E A k no-active this node can't forward", []string{"closed"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -89,9 +89,9 @@ func TestEachOutageRefusesFirst(t *testing.T) {
 		c := talkForwarded(t, n, false)
 		for range 2 {
 			time.Sleep(time.Second)
-			n.Table().SetMode(cluster.Refuse, "")
+			n.Table().SetMode(contract.Refuse, "")
 			c.want("A k 0 60", "E A k no-active")
-			n.Table().SetMode(cluster.Serve, "")
+			n.Table().SetMode(contract.Serve, "")
 			time.Sleep(5 * time.Second)
 			c.want("P open", "P open")
 		}

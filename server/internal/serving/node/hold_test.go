@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -15,27 +15,27 @@ func TestRequestsWaitForTheRole(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		after time.Duration // until the node knows
-		mode  cluster.Mode
+		mode  contract.Mode
 		want  map[string]string // by request
 	}{
-		{"active", time.Second, cluster.Serve, map[string]string{
+		{"active", time.Second, contract.Serve, map[string]string{
 			"A free 0 30": "A free 2 30", "A free 1.5 30": "A free 2 30", "A free -1 30": "A free 2 30",
 			"A held -1 30": "T held", "A held 1.2 30": "T held", "A held 0.5 30": "T held",
 			"R held 1": "R held 1", "K held 1 30": "K held 1 30", "C held n": "C held n", "K held 9 30": "E K held not-held",
 		}},
-		{"standby", time.Second, cluster.Redirect, map[string]string{
+		{"standby", time.Second, contract.Redirect, map[string]string{
 			"A held 0 30": "M A held 10.0.0.9:5625", "A held 0.5 30": "T held", "R held 1": "M R held 10.0.0.9:5625",
 			"K held 1 30": "M K held 10.0.0.9:5625", "C held n": "M C held 10.0.0.9:5625",
 		}},
-		{"no majority", time.Second, cluster.Refuse, map[string]string{"A held 0 30": "E A held no-active", "R held 1": "E R held no-active"}},
-		{"ends", time.Second, cluster.Ending, map[string]string{"A held 0 30": "E A held stopping", "R held 1": "R held 1"}},
-		{"never known", time.Hour, cluster.Hold, map[string]string{
+		{"no majority", time.Second, contract.Refuse, map[string]string{"A held 0 30": "E A held no-active", "R held 1": "E R held no-active"}},
+		{"ends", time.Second, contract.Ending, map[string]string{"A held 0 30": "E A held stopping", "R held 1": "R held 1"}},
+		{"never known", time.Hour, contract.Hold, map[string]string{
 			"A held 0 30": "E A held no-active", "A held 1 30": "T held", "A held 60 30": "E A held no-active",
 			"R held 1": "E R held no-active", "K held 1 30": "E K held no-active", "C held n": "E C held no-active",
 		}},
 	} {
 		for request, want := range tc.want {
-			for _, mode := range []cluster.Mode{cluster.Hold, cluster.Freeze} {
+			for _, mode := range []contract.Mode{contract.Hold, contract.Freeze} {
 				synctest.Test(t, func(t *testing.T) {
 					n, _ := clusterNode(t)
 					holder, c := talkTo(t, n), talkTo(t, n)
@@ -69,7 +69,7 @@ func TestRequestsWaitForTheRole(t *testing.T) {
 // When the node is no longer active, waiting clients are redirected to the next one. If it is
 // active again, they keep their positions in the queue.
 func TestWaitersWhenTheRoleChanges(t *testing.T) {
-	for _, mode := range []cluster.Mode{cluster.Redirect, cluster.Serve} {
+	for _, mode := range []contract.Mode{contract.Redirect, contract.Serve} {
 		synctest.Test(t, func(t *testing.T) {
 			n, _ := clusterNode(t)
 			table := n.Table()
@@ -79,11 +79,11 @@ func TestWaitersWhenTheRoleChanges(t *testing.T) {
 			a.hear("A k 1 60")
 			b.say("A k 0 60")
 			c.say("A k 1 60")
-			table.SetMode(cluster.Freeze, "")
+			table.SetMode(contract.Freeze, "")
 			demote(table)
-			table.SetMode(cluster.Hold, "")
+			table.SetMode(contract.Hold, "")
 			c.hear("T k")
-			if mode == cluster.Redirect {
+			if mode == contract.Redirect {
 				table.SetMode(mode, "10.0.0.9:5625")
 				b.hear("M A k 10.0.0.9:5625")
 				return
@@ -123,7 +123,7 @@ func TestClientVanishesDuringAHandoff(t *testing.T) {
 		b.say("A k 0 60")
 		next.say("A k 0 60")
 		a.say("R k 1")
-		table.SetMode(cluster.Freeze, "") // b has the key, and the standbys do not know yet
+		table.SetMode(contract.Freeze, "") // b has the key, and the standbys do not know yet
 		before := log.Pos()
 		b.nc.Close()
 		synctest.Wait()
@@ -134,7 +134,7 @@ func TestClientVanishesDuringAHandoff(t *testing.T) {
 		if held := n.Status().Held; held != 1 {
 			t.Error("a key is granted while the table stands still")
 		}
-		table.SetMode(cluster.Serve, "") // the successor was lost
+		table.SetMode(contract.Serve, "") // the successor was lost
 		time.Sleep(time.Millisecond)
 		table.Committed(log.Pos())
 		a.hear("R k 1")

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 )
@@ -120,9 +120,9 @@ func (n *Node) Serving() (serves bool, active string) {
 // serving is Serving. It is called with the lock held.
 func (sh *shard) serving() (serves bool, active string) {
 	switch sh.admit.Mode {
-	case cluster.Serve:
+	case contract.Serve:
 		return true, ""
-	case cluster.Redirect:
+	case contract.Redirect:
 		return false, string(sh.active)
 	}
 	return false, ""

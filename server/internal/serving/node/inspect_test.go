@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/settings/config"
@@ -160,7 +160,7 @@ func TestRedirectsAreCounted(t *testing.T) {
 		n := aloneNode(t, Config{Cluster: &Cluster{
 			HoldFor: time.Second, Kick: func() {}, Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour,
 		}})
-		n.Table().SetMode(cluster.Redirect, "10.0.0.9:5625")
+		n.Table().SetMode(contract.Redirect, "10.0.0.9:5625")
 		a := talkTo(t, n)
 		for _, op := range []string{"A k 0 600", "R k 1", "K k 1 60", "C k n1"} {
 			a.say(op)
@@ -338,7 +338,7 @@ func TestBreakWaitsForStandbys(t *testing.T) {
 		log := replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
 		table.SetLog(log)
 		serve := func() {
-			table.SetMode(cluster.Serve, "")
+			table.SetMode(contract.Serve, "")
 			table.Committed(log.Pos())
 		}
 		a := talkTo(t, n)
@@ -389,14 +389,14 @@ func TestBreakWaitsForStandbys(t *testing.T) {
 			t.Error("it has lost its role:", r)
 		}
 
-		for mode, want := range map[cluster.Mode]error{
-			cluster.Redirect: ErrNotActive, cluster.Hold: ErrNoActive, cluster.Freeze: ErrNoActive, cluster.Refuse: ErrNoActive,
+		for mode, want := range map[contract.Mode]error{
+			contract.Redirect: ErrNotActive, contract.Hold: ErrNoActive, contract.Freeze: ErrNoActive, contract.Refuse: ErrNoActive,
 		} {
 			table.SetLog(log)
 			serve()
 			table.SetMode(mode, "10.0.0.9:5625")
 			b, err := n.Break(context.Background(), []byte("k"), 3)
-			if !errors.Is(err, want) || (b.Active == "10.0.0.9:5625") != (mode == cluster.Redirect) {
+			if !errors.Is(err, want) || (b.Active == "10.0.0.9:5625") != (mode == contract.Redirect) {
 				t.Errorf("%v: %+v, %v", mode, b, err)
 			}
 		}

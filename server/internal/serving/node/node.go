@@ -15,8 +15,8 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/accounts"
 	"github.com/stile-lock/stile/server/internal/core/admit"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/connlimit"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/history"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
@@ -205,7 +205,7 @@ func New(cfg Config) *Node {
 	}
 	if cfg.Cluster != nil {
 		n.admit.HoldFor = cfg.Cluster.HoldFor
-		n.Table().SetMode(cluster.Hold, "")
+		n.Table().SetMode(contract.Hold, "")
 	}
 	n.accounts.OnChange(n.enforceAccounts)
 	go n.sweep()

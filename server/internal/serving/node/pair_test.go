@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
@@ -22,11 +22,11 @@ func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
 		}
 	}
 	var listeners []net.Listener
-	var peers cluster.List
+	var peers contract.List
 	for id := range uint8(2) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		must(err)
-		listeners, peers = append(listeners, l), append(peers, cluster.Peer{ID: id, Addr: l.Addr().String()})
+		listeners, peers = append(listeners, l), append(peers, contract.Peer{ID: id, Addr: l.Addr().String()})
 	}
 	var nodes []*Runtime
 	for i, l := range listeners {
@@ -51,7 +51,7 @@ func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
 		})
 	}
 	waitFor(t, "an active node with a standby", func() bool {
-		return nodes[0].Status().Role == cluster.Active.String() && nodes[1].Status().Complete
+		return nodes[0].Status().Role == contract.Active.String() && nodes[1].Status().Complete
 	})
 	return listeners[0], nodes[0]
 }

@@ -3,7 +3,7 @@ package node
 import (
 	"log/slog"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
@@ -27,7 +27,7 @@ func HadQuorumLog(stateDir string) bool { return raftlog.Existed(stateDir) }
 func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) {
 	peers, self := cfg.PeerList, cfg.Self
 	if self < 0 {
-		peers, self = make(cluster.List, 1), 0
+		peers, self = make(contract.List, 1), 0
 	}
 	log, err := raftlog.Open(raftlog.Config{
 		StateDir: cfg.StateDir, Peers: peers, Self: self, Logger: logger,

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/histogram"
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
@@ -106,7 +106,7 @@ func (l nodeInLoop) SetSplit(split bool)     { l.n.setSplit(split) }
 func (l nodeInLoop) LinkLost()               { l.n.forwarder.NoteChange() }
 func (l nodeInLoop) Problems() []string      { return l.n.problems(l.memory) }
 
-func (l nodeInLoop) RoleChanged(s cluster.Status) {
+func (l nodeInLoop) RoleChanged(s contract.Status) {
 	if s.Waits {
 		s.Reason = s.RoleReason
 	}
@@ -121,7 +121,7 @@ func (l nodeInLoop) OtherBecameActive(addr string, epoch uint32) {
 func (rt *Runtime) Node() *Node { return rt.node }
 
 // Status returns the state of the cluster as this node sees it.
-func (rt *Runtime) Status() (s cluster.Status) { return rt.loop.Status() }
+func (rt *Runtime) Status() (s contract.Status) { return rt.loop.Status() }
 
 // Epoch is the epoch of the tokens that this node grants, 0 if it was never active.
 func (rt *Runtime) Epoch() uint32 { return rt.loop.Epoch() }
@@ -149,7 +149,7 @@ func (rt *Runtime) Alive() error { return rt.loop.Alive() }
 // HandOff would wait for it.
 func (rt *Runtime) Responds() error { return rt.loop.Responds() }
 
-// HandOff passes the active role to the node with the id, or to the next one for cluster.AnyNode. It returns
+// HandOff passes the active role to the node with the id, or to the next one for contract.AnyNode. It returns
 // when this node follows that one.
 func (rt *Runtime) HandOff(ctx context.Context, to int) (active uint8, err error) {
 	return rt.loop.HandOff(ctx, to)

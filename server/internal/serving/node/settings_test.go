@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/system/secrets"
@@ -46,14 +46,14 @@ func (l *lines) count(text string) int {
 // Nodes log once that their client secrets differ, and again when they have one in common.
 func TestPeersThatAskForOtherSecrets(t *testing.T) {
 	var listeners []net.Listener
-	var list cluster.List
+	var list contract.List
 	for id := range 2 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		listeners = append(listeners, l)
-		list = append(list, cluster.Peer{ID: uint8(id), Addr: l.Addr().String()})
+		list = append(list, contract.Peer{ID: uint8(id), Addr: l.Addr().String()})
 	}
 	var logs [2]lines
 	var hosts [2]*Runtime

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/admit"
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/history"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
@@ -195,8 +195,8 @@ func (sh *shard) advance() {
 // end answers waiting and later requests with `stopping`, unless they are redirected.
 func (sh *shard) end(t *toFlush) {
 	sh.lock(t)
-	if sh.admit.Mode != cluster.Redirect {
-		sh.changeMode(cluster.Ending)
+	if sh.admit.Mode != contract.Redirect {
+		sh.changeMode(contract.Ending)
 	}
 	sh.unlock()
 }

@@ -3,7 +3,7 @@ package node
 import (
 	"log/slog"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 const (
@@ -21,7 +21,7 @@ func (rt *Runtime) warnOfHeldLocks() {
 		return
 	}
 	held := rt.node.Status().Held
-	if held == 0 || rt.Status().Role != cluster.Active.String() {
+	if held == 0 || rt.Status().Role != contract.Active.String() {
 		return
 	}
 	hint := hintForSingleNode

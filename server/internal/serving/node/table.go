@@ -3,13 +3,13 @@ package node
 import (
 	"sync"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 // Table is the node's lock table as the cluster uses it. With the tokens, which package
-// fencing has, it is a cluster.Table.
+// fencing has, it is a contract.Table.
 type Table struct{ n *Node }
 
 // Table returns the node's lock table.
@@ -58,7 +58,7 @@ func (t Table) SetLog(log *replication.Log) {
 
 // SetMode changes how requests are answered. When it returns, no request is answered by
 // the earlier mode any more. active is the address that clients are redirected to.
-func (t Table) SetMode(mode cluster.Mode, active string) {
+func (t Table) SetMode(mode contract.Mode, active string) {
 	var flush toFlush
 	for _, sh := range t.n.shards {
 		sh.lock(&flush)
@@ -70,16 +70,16 @@ func (t Table) SetMode(mode cluster.Mode, active string) {
 	if t.n.forwarder != nil {
 		t.n.forwarder.NoteChange()
 	}
-	if mode == cluster.Redirect {
+	if mode == contract.Redirect {
 		t.n.closeForwarded()
 	}
-	if mode == cluster.Serve {
+	if mode == contract.Serve {
 		t.n.slots.each(func(c *conn) { c.firstRefusal.forget() })
 	}
 }
 
 // changeMode lets held requests go on (see conn.lockShard). Called with the lock held.
-func (sh *shard) changeMode(mode cluster.Mode) {
+func (sh *shard) changeMode(mode contract.Mode) {
 	sh.admit.SetMode(sh.n.now(), mode, sh.deliver)
 	sh.admissionChanged.fire()
 }

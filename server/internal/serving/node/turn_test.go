@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // The process may be paused while a shard waits for its turn to end leases. The shard must not end
@@ -26,7 +26,7 @@ func TestPausedBeforeItsTurn(t *testing.T) {
 			},
 		})
 		defer n.Shutdown(context.Background())
-		n.Table().SetMode(cluster.Serve, "")
+		n.Table().SetMode(contract.Serve, "")
 		n.Passed(clock())
 		ours, theirs := net.Pipe()
 		n.ServeConn(theirs)

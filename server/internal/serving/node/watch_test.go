@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 )
 
@@ -33,7 +33,7 @@ func TestWhoWaitsForTheMajority(t *testing.T) {
 			c.hear("E W k not-held")
 		}
 		c.say("W k 0 0")
-		n.Table().SetMode(cluster.Redirect, "other:5625")
+		n.Table().SetMode(contract.Redirect, "other:5625")
 		c.hear("M W k other:5625")
 		c.say("W k")
 		c.hear("M W k other:5625")
