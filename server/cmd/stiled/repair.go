@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
@@ -34,7 +33,7 @@ const skippedEpochs = 50
 // repair runs --discard-log or --force-new-cluster, and returns what to tell the operator.
 func repair(cfg *config.Config) (string, error) {
 	noLog := fmt.Errorf("state directory %s has no log: give the node's --config or --state-dir, and run this as the node's user", cfg.StateDir)
-	if !fencing.HasEpoch(cfg.StateDir) && !node.HasQuorumLog(cfg.StateDir) {
+	if !fencing.HasEpoch(cfg.StateDir) && !raftlog.Exists(cfg.StateDir) {
 		return "", noLog // and nothing is created in a wrong directory
 	}
 	err := becomeUserOfNode(cfg.StateDir)
@@ -46,14 +45,14 @@ func repair(cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer store.Close()
-	if !node.HadQuorumLog(cfg.StateDir) {
+	if !raftlog.Existed(cfg.StateDir) {
 		return "", noLog
 	}
-	if err := node.RefuseLaterLog(cfg.StateDir); err != nil {
+	if err := raftlog.RefuseLater(cfg.StateDir); err != nil {
 		return "", err
 	}
 	if cfg.DiscardLog {
-		kept, err := node.DiscardQuorumLog(cfg.StateDir)
+		kept, err := raftlog.Discard(cfg.StateDir)
 		err = access.InStateDir(err, cfg.StateDir)
 		if kept == "" {
 			return fmt.Sprintf(discarded, "No file of the log was left. If the log is on a volume that is not mounted, empty that volume before you mount it again."), err

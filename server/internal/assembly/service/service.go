@@ -98,11 +98,7 @@ func (s *Service) start(host Host) error {
 		if adminPort, err = s.listen("--admin", cfg.Admin, "give another address, or --admin=off for none"); err != nil {
 			return err
 		}
-		starting := admin.Starting
-		if cfg.ProxyProtocol {
-			starting = admin.StartingBehindProxy
-		}
-		started = starting(adminPort.(*net.TCPListener), https)
+		started = admin.Starting(adminPort.(*net.TCPListener), https, cfg.ProxyProtocol)
 	}
 	if cfg.HTTP != "" {
 		httpPort, err = s.listen("--http", cfg.HTTP, freeAddress)

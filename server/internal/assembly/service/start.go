@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/system/access"
 )
 
@@ -40,11 +41,11 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 		if rc.Quorum, err = node.OpenQuorumLog(cfg, log); err != nil {
 			return err
 		}
-	} else if err := node.RefuseLaterLog(cfg.StateDir); err != nil {
+	} else if err := raftlog.RefuseLater(cfg.StateDir); err != nil {
 		return err
-	} else if node.HasQuorumLog(cfg.StateDir) {
+	} else if raftlog.Exists(cfg.StateDir) {
 		return fmt.Errorf("%w: state directory %s has the locks of quorum mode, which this node would grant again: "+
-			"set --replication quorum, or run stiled --discard-log to leave that mode", node.ErrSettings, cfg.StateDir)
+			"set --replication quorum, or run stiled --discard-log to leave that mode", raftlog.ErrSettings, cfg.StateDir)
 	}
 	s.runtime = node.NewRuntime(rc)
 	s.atClose(s.runtime.Close)

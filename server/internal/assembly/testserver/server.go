@@ -231,7 +231,7 @@ func (s *Server) Break(key string) error {
 	broken := false
 	if k, held := n.Key([]byte(key), math.MaxUint16); held {
 		for _, g := range append(k.Others, k.Grant) {
-			_, err := n.Break(ctx, k.Key, g.Token)
+			_, err := n.Break(ctx, k.Key, g.Token, "")
 			if err != nil && !errors.Is(err, node.ErrNotHeld) && !errors.Is(err, node.ErrOtherToken) {
 				return fmt.Errorf("can't break %q: %w", key, err)
 			}

@@ -57,7 +57,7 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 	// The break continues if the client disconnects, so that the log has the result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), breakTimeout)
 	defer cancel()
-	soft, end := r.URL.Path == softBreakPath, s.cfg.Node.BreakBy
+	soft, end := r.URL.Path == softBreakPath, s.cfg.Node.Break
 	if soft {
 		end = s.cfg.Node.BreakSoftly
 	}

@@ -54,7 +54,7 @@ func TestHealthBehindAProxy(t *testing.T) {
 			s.cfg.ProxyProtocol = mode != "off"
 			switch mode {
 			case "starting":
-				defer StartingBehindProxy(l, nil)()
+				defer Starting(l, nil, true)()
 			case "https":
 				go func() { _ = s.Serve(remote{l}, &tls.Config{Certificates: own.TLS.Certificates}) }()
 			default:

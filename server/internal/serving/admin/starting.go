@@ -16,16 +16,12 @@ import (
 // Starting answers on the listener while the node reads its state directory: a supervisor would end a
 // process that leaves /healthz unanswered. Everything else gets 503. The listener is free for Serve when
 // the returned function has returned.
-func Starting(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, keptOpen{l}, 5*time.Second, tlsConfig)
-}
-
-// StartingBehindProxy is Starting for a server with Config.ProxyProtocol.
-func StartingBehindProxy(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, proxyproto.Skip(keptOpen{l}), proxyproto.HeaderTimeout, tlsConfig)
-}
-
-func starting(l *net.TCPListener, accepts net.Listener, patience time.Duration, tlsConfig *tls.Config) (started func()) {
+func Starting(l *net.TCPListener, tlsConfig *tls.Config, proxyProtocol bool) (started func()) {
+	var accepts net.Listener = keptOpen{l}
+	if proxyProtocol {
+		accepts = proxyproto.Skip(accepts)
+	}
+	patience := proxyproto.Patience(proxyProtocol, 5*time.Second)
 	srv := &http.Server{
 		ReadHeaderTimeout: patience, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -22,7 +22,7 @@ func TestStarting(t *testing.T) {
 			t.Errorf("%s: status %d, want %d", path, resp.StatusCode, status)
 		}
 	}
-	started := Starting(l, nil)
+	started := Starting(l, nil, false)
 	want("/healthz", http.StatusOK)
 	want("/readyz", http.StatusServiceUnavailable)
 	started()

@@ -267,7 +267,7 @@ func TestCancelling(t *testing.T) {
 		// The grant of the spare nonce.
 		w.route("far:1")
 		w.link.set(func() {
-			w.link.loses, w.link.then = "A ", func() { _, _ = w.node.Break(w.t.Context(), []byte("spare"), 3) }
+			w.link.loses, w.link.then = "A ", func() { _, _ = w.node.Break(w.t.Context(), []byte("spare"), 3, "") }
 		})
 		w.send("POST /v1/locks/spare"+named).want("200", `"token":"4"`)
 		// A retry at a node that does not have that grant yet.

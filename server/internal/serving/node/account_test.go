@@ -291,7 +291,7 @@ func TestPast(t *testing.T) {
 		a.want("A k 0 30 n1", "A k 3")
 		a.want("C k n1", "C k")
 		a.want("A k 0 30", "A k 4")
-		if _, err := n.BreakBy(t.Context(), []byte("k"), 4, "ann"); err != nil {
+		if _, err := n.Break(t.Context(), []byte("k"), 4, "ann"); err != nil {
 			t.Fatal(err)
 		}
 		a.want("A k 0 30", "A k 5")

@@ -192,7 +192,7 @@ func TestTheNameBelongsToTheGrant(t *testing.T) {
 		if k.Holder.Name != "ann" || k.Waiters[0].Name != "bob" {
 			t.Errorf("%q holds the key, and %q waits", k.Holder.Name, k.Waiters[0].Name)
 		}
-		b, err := n.Break(t.Context(), []byte("k"), 1)
+		b, err := n.Break(t.Context(), []byte("k"), 1, "")
 		if err != nil || b.Holder.Name != "ann" {
 			t.Errorf("the lock of %q is broken: %v", b.Holder.Name, err)
 		}

@@ -35,17 +35,13 @@ type Broken struct {
 }
 
 // Break ends the grant with the token, as if its lease had ended. In sync mode it returns when
-// the standbys have that, or with ErrUncertain when ctx ends first or the node loses its role.
-func (n *Node) Break(ctx context.Context, key []byte, token uint64) (b Broken, err error) {
-	return n.BreakBy(ctx, key, token, "")
-}
-
-// BreakBy is Break, and tells the record who has asked for it.
-func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
+// the standbys have that, or with ErrUncertain when ctx ends first or the node loses its role. by names
+// who has asked for it.
+func (n *Node) Break(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
 	return n.breakLock(ctx, key, token, by, false)
 }
 
-// BreakSoftly is BreakBy, but only refuses the holder's renewals. The key passes on when the holder releases it, or when
+// BreakSoftly is Break, but only refuses the holder's renewals. The key passes on when the holder releases it, or when
 // its lease ends.
 func (n *Node) BreakSoftly(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
 	return n.breakLock(ctx, key, token, by, true)

@@ -43,7 +43,7 @@
 //
 //   - runtime.go, table.go: [Runtime] joins a [Node] with the loop of package clusterloop, which uses the [Table]
 //   - stopwarning.go: the warning of a node that stops with locks and without a successor
-//   - quorumlog.go: the exported names of package raftlog
+//   - quorumlog.go: opens the Raft log with the node's settings
 //
 // Locks are taken in this order: that of package listing, or of a stream in package cluster; of one shard, and of a
 // second only in resumed.go; of the replication log or of an outbound; and under that of an outbound, commits.mu. The

@@ -309,13 +309,13 @@ func TestBreak(t *testing.T) {
 		a.say("A k 0 600")
 		a.hear("A k 1 600")
 		b.say("A k 0 600")
-		if got, err := n.Break(ctx, []byte("k"), 7); !errors.Is(err, ErrOtherToken) || got.Token != 1 {
+		if got, err := n.Break(ctx, []byte("k"), 7, ""); !errors.Is(err, ErrOtherToken) || got.Token != 1 {
 			t.Error(got, err)
 		}
-		if _, err := n.Break(ctx, []byte("x"), 7); !errors.Is(err, ErrNotHeld) {
+		if _, err := n.Break(ctx, []byte("x"), 7, ""); !errors.Is(err, ErrNotHeld) {
 			t.Error(err)
 		}
-		if got, err := n.Break(ctx, []byte("k"), 1); err != nil || got.Next != 2 || got.Holder.Name != "first" {
+		if got, err := n.Break(ctx, []byte("k"), 1, ""); err != nil || got.Next != 2 || got.Holder.Name != "first" {
 			t.Error(got, err)
 		}
 		b.hear("A k 2 600")
@@ -357,7 +357,7 @@ func TestBreakWaitsForStandbys(t *testing.T) {
 			go func() {
 				ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 				defer cancel()
-				b, err := n.Break(ctx, []byte("k"), token)
+				b, err := n.Break(ctx, []byte("k"), token, "")
 				done <- result{b, err}
 			}()
 			time.Sleep(time.Second)
@@ -395,7 +395,7 @@ func TestBreakWaitsForStandbys(t *testing.T) {
 			table.SetLog(log)
 			serve()
 			table.SetMode(mode, "10.0.0.9:5625")
-			b, err := n.Break(context.Background(), []byte("k"), 3)
+			b, err := n.Break(context.Background(), []byte("k"), 3, "")
 			if !errors.Is(err, want) || (b.Active == "10.0.0.9:5625") != (mode == contract.Redirect) {
 				t.Errorf("%v: %+v, %v", mode, b, err)
 			}

@@ -118,7 +118,7 @@ func TestAPageWhoseKeysAreGoneLeadsToTheNext(t *testing.T) {
 	var last []byte
 	for last = range candidates.Keys {
 		k, _ := n.Key(last, 0)
-		_, err = n.Break(t.Context(), last, k.Token)
+		_, err = n.Break(t.Context(), last, k.Token, "")
 		if err != nil {
 			t.Fatal(err)
 		}

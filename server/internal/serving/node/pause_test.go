@@ -22,7 +22,7 @@ func TestOnlyTheRolesEndAPause(t *testing.T) {
 
 		broken := make(chan error, 1)
 		go func() {
-			_, err := n.Break(context.Background(), []byte("k"), 1)
+			_, err := n.Break(context.Background(), []byte("k"), 1, "")
 			broken <- err
 		}()
 		synctest.Wait()

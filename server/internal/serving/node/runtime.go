@@ -13,6 +13,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // RuntimeConfig has the settings of a node, and what it needs beside them. All is required.
@@ -24,7 +25,7 @@ type RuntimeConfig struct {
 	Log     *slog.Logger
 	History *History // gets the changes of the role
 	// Quorum is the log of a node with --replication quorum, nil for others.
-	Quorum *QuorumLog
+	Quorum *raftlog.Log
 	// Memory is how many bytes the process may use; 0: no limit is known.
 	Memory int64
 	// Audit is the audit log, nil if there is none.
@@ -68,14 +69,10 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 }
 
 func newLoop(cfg RuntimeConfig) *clusterloop.Loop {
-	c := clusterloop.Config{
+	return clusterloop.New(clusterloop.Config{
 		Config: cfg.Config, MaxVersion: maxVersion(cfg.Config), Addr: cfg.Addr, Store: cfg.Store, Wall: cfg.Wall,
-		Log: cfg.Log, Audit: cfg.Audit, Clock: cfg.Clock, Dial: cfg.Dial,
-	}
-	if cfg.Quorum != nil {
-		c.RaftLog = cfg.Quorum.log
-	}
-	return clusterloop.New(c)
+		Log: cfg.Log, Audit: cfg.Audit, Clock: cfg.Clock, Dial: cfg.Dial, RaftLog: cfg.Quorum,
+	})
 }
 
 // clusterOf returns nil for a node that keeps no log of changes.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/settings/config"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // maxVersion is the highest cluster version that a node with these settings speaks.
@@ -13,16 +14,16 @@ func maxVersion(cfg *config.Config) int {
 	return min(cmp.Or(cfg.MaxClusterVersion, versions.Newest), versions.Newest)
 }
 
-// CheckVersion returns ErrSettings if the settings don't allow the cluster version that the state
+// CheckVersion returns raftlog.ErrSettings if the settings don't allow the cluster version that the state
 // directory has.
 func CheckVersion(cfg *config.Config, stored int) error {
 	if maxVersion(cfg) < versions.Oldest {
 		return fmt.Errorf("%w: this release needs cluster version %d, and --max-cluster-version is %d: remove that setting on all nodes "+
-			"while they run the previous release, and upgrade when stile status shows that version", ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
+			"while they run the previous release, and upgrade when stile status shows that version", raftlog.ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
 	}
 	if stored <= maxVersion(cfg) {
 		return nil
 	}
 	return fmt.Errorf("%w: state directory %s is at cluster version %d, which never falls, and --max-cluster-version is %d: remove that setting",
-		ErrSettings, cfg.StateDir, stored, cfg.MaxClusterVersion)
+		raftlog.ErrSettings, cfg.StateDir, stored, cfg.MaxClusterVersion)
 }
