@@ -370,13 +370,13 @@ var patches = map[mutant]patch{
 	}},
 	returningOverQuota: {"", []edit{
 		{"core/admit/request.go",
-			`deferred := s.Table.AcquireOrDefer(`,
-			`if mutated && unless.Wait == protocol.CodeOverQuota { return s.answer(now, r, plain, locktable.Refused, unless.Wait) }; deferred := s.Table.AcquireOrDefer(`},
+			`deferred := s.Table.Acquire(`,
+			`if mutated && unless.Wait == protocol.CodeOverQuota { return s.answer(now, r, plain, locktable.Refused, unless.Wait) }; deferred := s.Table.Acquire(`},
 	}},
 	returningAtMaxHeld: {"", []edit{
 		{"core/admit/request.go",
-			`deferred := s.Table.AcquireOrDefer(`,
-			`if mutated && s.node.AtMaxHeld() { return s.answer(now, r, plain, locktable.Refused, unless.Grant) }; deferred := s.Table.AcquireOrDefer(`},
+			`deferred := s.Table.Acquire(`,
+			`if mutated && s.node.AtMaxHeld() { return s.answer(now, r, plain, locktable.Refused, unless.Grant) }; deferred := s.Table.Acquire(`},
 	}},
 	ownerLostAtUndo: {"", []edit{
 		{"core/locktable/release.go",

@@ -70,7 +70,7 @@ func (sh *shard) renewed(r *request) locktable.Holder {
 
 // checkRenewal is called after a keep has succeeded, with the grant as it was before.
 func (p *process) checkRenewal(r *request, before locktable.Holder, lease time.Duration) {
-	if before.Revoked {
+	if before.SoftBroken {
 		p.s.fail("n%d renews %d after a soft break", p.n.id, r.token)
 	}
 	counted := min(p.Now()+locktable.Time(r.lease), before.Until)

@@ -37,7 +37,7 @@ func (r *Request) checksMaximum() bool {
 
 // keeperOf returns who renews a lease by this request, with the limits of its account.
 func (s *Shard) keeperOf(r *Request, rules *accounts.Rules) locktable.Keeper {
-	k := locktable.Keeper{Session: r.Session, Unties: true, Owner: r.Owner}
+	k := locktable.Keeper{Session: r.Session, Owner: r.Owner}
 	if rules != nil {
 		k.MaxLease, k.MaxHold = rules.MaxLease.Truncate(time.Millisecond), rules.MaxHold
 	}

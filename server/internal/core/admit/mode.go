@@ -8,19 +8,13 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
-// ByMode has the rules that depend on the node's mode alone, for one shard of the lock table.
-type ByMode struct {
-	Table *locktable.Shard
-	Mode  contract.Mode // only SetMode changes it
-}
-
 // Undecided reports whether nobody can know the answer to a request before the mode changes.
-func (m *ByMode) Undecided() bool { return m.Mode == contract.Hold || m.Mode == contract.Freeze }
+func (s *Shard) Undecided() bool { return s.Mode == contract.Hold || s.Mode == contract.Freeze }
 
 // Refusal is the code that the mode refuses acquires and watches with. It is 0 if the mode serves or
 // redirects them.
-func (m *ByMode) Refusal() protocol.Code {
-	switch m.Mode {
+func (s *Shard) Refusal() protocol.Code {
+	switch s.Mode {
 	case contract.Hold, contract.Freeze, contract.Refuse:
 		return protocol.CodeNoActive
 	case contract.Ending:
@@ -29,31 +23,27 @@ func (m *ByMode) Refusal() protocol.Code {
 	return 0
 }
 
-// Apply does what a release, keep, cancel or finish asks for, unless the mode refuses it. It returns the
+// apply does what a release, keep, cancel, finish or untie asks for, unless the mode refuses it. It returns the
 // lease that a keep or finish got, or the code of the refusal. The mode must not be Redirect.
-func (m *ByMode) Apply(now locktable.Time, s locktable.Session, r *protocol.Request) (lease time.Duration, code protocol.Code) {
-	return m.apply(now, locktable.Keeper{Session: s}, r)
-}
-
-func (m *ByMode) apply(now locktable.Time, who locktable.Keeper, r *protocol.Request) (lease time.Duration, code protocol.Code) {
-	code = m.Refusal()
+func (s *Shard) apply(now locktable.Time, who locktable.Keeper, r *protocol.Request) (lease time.Duration, code protocol.Code) {
+	code = s.Refusal()
 	// A node that ends still accepts releases, so that the key is free for the next one.
-	lastChanges := m.Mode == contract.Ending && !m.Table.Standby()
+	lastChanges := s.Mode == contract.Ending && !s.Table.Standby()
 	if code != 0 && !lastChanges {
 		return 0, code
 	}
 	held := true
 	switch r.Op {
 	case protocol.OpRelease:
-		held = m.Table.Release(now, r.Key, r.Token)
+		held = s.Table.Release(now, r.Key, r.Token)
 	case protocol.OpKeep:
-		lease, held = m.Table.KeepAs(now, who, r.Key, r.Token, r.Lease)
+		lease, held = s.Table.Keep(now, who, r.Key, r.Token, r.Lease)
 	case protocol.OpFinish:
-		lease, held = m.Table.FinishAs(now, who, r.Key, r.Token, r.Lease, unescaped(r.Value))
+		lease, held = s.Table.Finish(now, who, r.Key, r.Token, r.Lease, unescaped(r.Value))
 	case protocol.OpUntie:
-		held = m.Table.UntieAs(now, who.Owner, r.Key, r.Token)
+		held = s.Table.Untie(now, who.Owner, r.Key, r.Token)
 	case protocol.OpCancel:
-		m.Table.Cancel(now, r.Key, locktable.MakeNonce(r.Nonce))
+		s.Table.Cancel(now, r.Key, locktable.MakeNonce(r.Nonce))
 	}
 	if !held {
 		return 0, protocol.CodeNotHeld
@@ -61,57 +51,50 @@ func (m *ByMode) apply(now locktable.Time, who locktable.Keeper, r *protocol.Req
 	return lease, 0
 }
 
-// Break ends the grant of a key as an operator asks; see [locktable.Shard.BreakBy]. It reports false,
+// Break ends the grant of a key as an operator asks; see [locktable.Shard.Break]. It reports false,
 // and changes nothing, if this node can't change its table.
-func (m *ByMode) Break(now locktable.Time, key []byte, token uint64, by string) (holder, next uint64, ok bool) {
-	if m.Mode != contract.Serve {
+func (s *Shard) Break(now locktable.Time, key []byte, token uint64, by string) (holder, next uint64, ok bool) {
+	if s.Mode != contract.Serve {
 		return 0, 0, false
 	}
-	holder, next = m.Table.BreakBy(now, key, token, by)
+	holder, next = s.Table.Break(now, key, token, by)
 	return holder, next, true
 }
 
 // SetMode changes the mode, and answers waiting clients if they can't be granted their keys in the new
-// one.
-func (m *ByMode) SetMode(now locktable.Time, mode contract.Mode) {
-	m.Mode = mode
-	m.Table.Freeze(mode == contract.Freeze)
-	switch mode {
-	case contract.Hold, contract.Freeze:
-	case contract.Serve:
-		m.Table.Serve(now)
-	case contract.Redirect:
-		m.Table.EndSessions(now, locktable.Moved, 0)
-	default:
-		m.Table.EndSessions(now, locktable.Refused, m.Refusal())
-	}
-}
-
-// Advance ends leases and waits that are due, about `most` of them; see [locktable.Shard.Advance]. It
-// reports whether more are due. In the mode Freeze it does nothing.
-func (m *ByMode) Advance(now locktable.Time, most int) (more bool) {
-	return m.Mode != contract.Freeze && m.Table.Advance(now, most)
-}
-
-// Next is when Advance is due.
-func (m *ByMode) Next() locktable.Time {
-	if m.Mode == contract.Freeze {
-		return locktable.Never
-	}
-	return m.Table.Next()
-}
-
-// SetMode is that of ByMode. It first does what had to wait for the end of the mode Freeze.
+// one. It first does what had to wait for the end of the mode Freeze.
 func (s *Shard) SetMode(now locktable.Time, mode contract.Mode, deliver func()) {
 	if s.rulesUnchecked && mode != contract.Freeze {
 		s.endForbidden(now)
 		deliver()
 	}
-	s.ByMode.SetMode(now, mode)
-	if mode == contract.Serve {
+	s.Mode = mode
+	s.Table.Freeze(mode == contract.Freeze)
+	switch mode {
+	case contract.Hold, contract.Freeze:
+	case contract.Serve:
+		s.Table.Serve(now)
 		s.repeatExits(now, deliver)
+	case contract.Redirect:
+		s.Table.EndSessions(now, locktable.Moved, 0)
+	default:
+		s.Table.EndSessions(now, locktable.Refused, s.Refusal())
 	}
 	s.deferrals.markAllDue()
+}
+
+// Advance ends leases and waits that are due, about `most` of them; see [locktable.Shard.Advance]. It
+// reports whether more are due. In the mode Freeze it does nothing.
+func (s *Shard) Advance(now locktable.Time, most int) (more bool) {
+	return s.Mode != contract.Freeze && s.Table.Advance(now, most)
+}
+
+// Next is when Advance is due.
+func (s *Shard) Next() locktable.Time {
+	if s.Mode == contract.Freeze {
+		return locktable.Never
+	}
+	return s.Table.Next()
 }
 
 // HoldUntil returns until when the request waits at its connection, and all later lines with it, so that

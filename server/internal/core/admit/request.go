@@ -25,7 +25,9 @@ type Request struct {
 // After each call the caller delivers the changes and effects of the table, and then calls Publish. Then it calls
 // Resume, in the same way, for as long as there is an acquire Due.
 type Shard struct {
-	ByMode
+	Table *locktable.Shard
+	Mode  contract.Mode // only SetMode changes it
+
 	node *Node
 
 	rulesUnchecked bool // the rules of the accounts have changed, and the waiters were not checked yet
@@ -35,7 +37,7 @@ type Shard struct {
 
 // NewShard returns the admission to a shard of this node, in the mode Serve.
 func (n *Node) NewShard(table *locktable.Shard) *Shard {
-	return &Shard{ByMode: ByMode{Table: table, Mode: contract.Serve}, node: n}
+	return &Shard{Table: table, Mode: contract.Serve, node: n}
 }
 
 // Acquire admits an acquire, defers it or refuses it; its answer is an effect of the table. It reports false if the
@@ -97,7 +99,7 @@ func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 		return s.answer(now, r, plain, locktable.Refused, code)
 	}
 	unless, why := s.node.refusalsOfAcquire(r, rules)
-	deferred := s.Table.AcquireOrDefer(now, &locktable.Acquire{
+	deferred := s.Table.Acquire(now, &locktable.Acquire{
 		Session: r.Session, Tag: why.tag(r.Tag), Key: r.Key, Wait: wait, Lease: s.node.leaseOf(r, rules),
 		Nonce: locktable.MakeNonce(r.Nonce), Share: r.Share, Value: unescaped(r.Value), Owner: r.Owner,
 	}, unless)
@@ -128,7 +130,7 @@ func (s *Shard) Watch(now locktable.Time, r *Request) (ok bool) {
 		return true
 	}
 	w := locktable.Watch{Session: r.Session, Tag: r.Tag, Key: r.Key, Token: r.Token, Wait: r.Wait, Owner: r.Owner}
-	s.Table.WatchUnless(now, &w, s.node.refusalsOfWatch(r, rules))
+	s.Table.Watch(now, &w, s.node.refusalsOfWatch(r, rules))
 	return true
 }
 

@@ -41,7 +41,7 @@ func TestOnlyANodeThatServesBreaksALock(t *testing.T) {
 
 		_, _, ok := g.SoftBreak(g.now, key, 1, "ann")
 		h, _, _ := g.Table.Look(key, 0)
-		if ok != serves || h.Revoked != serves {
+		if ok != serves || h.SoftBroken != serves {
 			t.Errorf("%v: a soft break reports %v, and leaves %+v", mode, ok, h)
 		}
 

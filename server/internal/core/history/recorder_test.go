@@ -43,7 +43,7 @@ func (r *recording) log() {
 
 // use acquires and releases a key. It returns the position of the release in the log.
 func (r *recording) use(key []byte, value string) uint64 {
-	r.shard.AcquireUnless(0, &locktable.Acquire{Session: 1, Key: key, Value: value}, locktable.Refusals{})
+	r.shard.Acquire(0, &locktable.Acquire{Session: 1, Key: key, Value: value}, locktable.Refusals{})
 	r.log()
 	r.shard.Release(0, key, r.token)
 	r.log()
@@ -84,7 +84,7 @@ func TestAnEndingCountsExactlyFromItsCommit(t *testing.T) {
 func TestAnEndingDoesNotWaitForTheNextGrant(t *testing.T) {
 	r, key := newRecording(t), []byte("k")
 	for session := range locktable.Session(2) {
-		r.shard.AcquireUnless(0, &locktable.Acquire{Session: session + 1, Key: key, Value: "k"}, locktable.Refusals{})
+		r.shard.Acquire(0, &locktable.Acquire{Session: session + 1, Key: key, Value: "k"}, locktable.Refusals{})
 		r.log()
 	}
 	r.shard.Release(0, key, 1)

@@ -20,15 +20,9 @@ type Acquire struct {
 	Value string // of the grant; may be empty
 	Owner *Owner // may be nil
 
-	// Only Shard.Acquire reads these flags. Without MayQueue, a request that would have to wait is
-	// refused with queue-full. With NoRoom, a new request that would be granted at once is refused
-	// with no-room. The other two do the same for the owner's account, with over-quota.
-	MayQueue, NoRoom             bool
-	NoQuotaToHold, NoQuotaToWait bool
-
 	held *request // set if Serve repeats a held request
 
-	mayDefer, deferred bool // see AcquireOrDefer
+	deferred bool // the result of Shard.Acquire
 }
 
 // Refusals are the codes that refuse a new request, by what the request would do; 0 allows that. They
@@ -38,9 +32,13 @@ type Refusals struct {
 	Wait  protocol.Code // it would have to wait
 }
 
-// AcquireUnless grants, queues or refuses a request. It causes exactly one effect, now or later,
+// Acquire grants, queues or refuses a request. It causes exactly one effect, now or later,
 // unless its session is dropped first.
-func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
+//
+// It defers a request that a limit refuses while the reply would have to wait for an older one. Such a request
+// has no effect, and the caller asks again later (SPEC.md 6.4).
+func (s *Shard) Acquire(now Time, a *Acquire, unless Refusals) (deferred bool) {
+	a.deferred = false
 	s.begin(now)
 	if invariants.Enabled {
 		defer s.check()
@@ -55,6 +53,7 @@ func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
 	}
 	s.acquire(lock, a, name, a.terms(), p, unless)
 	s.freeIfUnused(lock)
+	return a.deferred
 }
 
 func (s *Shard) acquire(lock *lockState, a *Acquire, name requestName, t terms, p Place, unless Refusals) {
@@ -125,16 +124,4 @@ func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *r
 		u.Grants, u.Waited = u.Grants+1, u.Waited+waited
 	}
 	return token
-}
-
-// Refuse replies to a malformed acquire, in the order of the requests. It does nothing
-// else: not even a lease ends that ran out.
-func (s *Shard) Refuse(now Time, session Session, tag uint64, key []byte, code protocol.Code) {
-	s.Answer(now, &Acquire{Session: session, Tag: tag, Key: key}, Refused, code)
-}
-
-// TimeOut replies to an acquire whose wait ended before the node could process it. Like
-// Refuse, it does nothing else.
-func (s *Shard) TimeOut(now Time, session Session, tag uint64, key []byte) {
-	s.Answer(now, &Acquire{Session: session, Tag: tag, Key: key}, TimedOut, 0)
 }

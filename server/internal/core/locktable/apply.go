@@ -83,7 +83,7 @@ func (s *Shard) apply(c *Change) {
 			g.updatedAt = second(s.now)
 			s.untie(s.idOf(g))
 		}
-	case GrantRevoked:
+	case GrantSoftBroken:
 		if g != nil {
 			g.updatedAt = second(s.now)
 			s.breakSoftly(g, c.Owner)

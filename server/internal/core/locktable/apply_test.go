@@ -44,7 +44,7 @@ func TestTheGreaterAgeOfAGrantCounts(t *testing.T) {
 
 func TestAStandbyIgnoresWhatItCannotPlace(t *testing.T) {
 	x := newTable(t)
-	for _, kind := range []ChangeKind{GrantKept, GrantEnded, GrantUndone, GrantUntied, GrantRevoked, WaiterQueued, WaiterLeft} {
+	for _, kind := range []ChangeKind{GrantKept, GrantEnded, GrantUndone, GrantUntied, GrantSoftBroken, WaiterQueued, WaiterLeft} {
 		x.install(Change{Kind: kind, Key: keyK, Token: 1, Wait: Forever})
 		nothingLeft(t, x.Shard)
 	}

@@ -14,7 +14,7 @@ func hold(s *Shard, n int) {
 	var key []byte
 	for i := range n {
 		key = fmt.Appendf(key[:0], "accounts/persons/%07d", i)
-		s.Acquire(0, Acquire{Session: 1, Key: key, Lease: time.Hour})
+		s.Acquire(0, &Acquire{Session: 1, Key: key, Lease: time.Hour}, Refusals{})
 		s.Effects()
 	}
 }
@@ -95,14 +95,14 @@ func BenchmarkKeep(b *testing.B) {
 		b.Run(fmt.Sprint(held), func(b *testing.B) {
 			s := New(roomy())
 			for i := range held {
-				s.Acquire(0, Acquire{Session: 1, Key: keyOf(i)})
+				s.Acquire(0, &Acquire{Session: 1, Key: keyOf(i)}, Refusals{})
 				s.Effects()
 			}
 			keys := manyKeys(min(held, 1000))
 			next, now := 0, Time(0)
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, ok := s.Keep(now, 1, keys[next], uint64(next+1), time.Hour); !ok {
+				if _, ok := s.Keep(now, Keeper{Session: 1}, keys[next], uint64(next+1), time.Hour); !ok {
 					b.Fatal("not held")
 				}
 				s.Effects()
@@ -153,7 +153,7 @@ func BenchmarkMemory(b *testing.B) {
 		var key []byte
 		for i := range n {
 			key = fmt.Appendf(key[:0], "orders/customer/%08d", i) // 24 bytes
-			s.Acquire(0, Acquire{Session: 1, Key: key})
+			s.Acquire(0, &Acquire{Session: 1, Key: key}, Refusals{})
 			s.Effects()
 		}
 	})
@@ -161,7 +161,7 @@ func BenchmarkMemory(b *testing.B) {
 		var key []byte
 		for i := range n {
 			key = fmt.Appendf(key[:0], "orders/customer/%08d", i)
-			s.Acquire(0, Acquire{Session: 1, Key: key, Nonce: nonceOf(i)})
+			s.Acquire(0, &Acquire{Session: 1, Key: key, Nonce: nonceOf(i)}, Refusals{})
 			s.Effects()
 		}
 	})
@@ -198,7 +198,7 @@ func BenchmarkManyFinished(b *testing.B) {
 	key := []byte("key")
 	for i := 0; b.Loop(); i++ {
 		s := shards[i%len(shards)]
-		s.Acquire(0, Acquire{Session: 1, Key: key, Nonce: nonceOf(i)})
+		s.Acquire(0, &Acquire{Session: 1, Key: key, Nonce: nonceOf(i)}, Refusals{})
 		s.Release(0, key, s.Effects()[0].Token)
 	}
 }

@@ -36,8 +36,8 @@ const (
 	LeasesExtended
 	// GrantUntied: Token. The grant outlives the lifeline of its client.
 	GrantUntied
-	// GrantRevoked is a soft break: Token, and in Owner who has broken it.
-	GrantRevoked
+	// GrantSoftBroken is a soft break: Token, and in Owner who has broken it.
+	GrantSoftBroken
 )
 
 // Change is one change of the table, for the standbys. A row of a snapshot has the same

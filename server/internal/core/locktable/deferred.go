@@ -5,25 +5,17 @@ import (
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
-// AcquireOrDefer is AcquireUnless, except for a request that a limit refuses while the reply would have to wait
-// for an older one. Such a request has no effect, and the caller asks again later (SPEC.md 6.4).
-func (s *Shard) AcquireOrDefer(now Time, a *Acquire, unless Refusals) (deferred bool) {
-	a.mayDefer, a.deferred = true, false
-	s.AcquireUnless(now, a, unless)
-	a.mayDefer = false
-	return a.deferred
-}
-
 // refuseAtLimit defers the acquire if its refusal would wait behind an older reply. By the time that refusal arrived, the
-// limit might be long gone, and the client would have waited without a place in the queue.
+// limit might be long gone, and the client would have waited without a place in the queue. A request that Serve
+// repeats has no caller who could ask again.
 func (s *Shard) refuseAtLimit(lock *lockState, a *Acquire, code protocol.Code, p Place) {
-	a.deferred = a.mayDefer && lock.queue != 0 && s.replyOrder.youngest(a.Session, lock) != nil
+	a.deferred = a.held == nil && lock.queue != 0 && s.replyOrder.youngest(a.Session, lock) != nil
 	if !a.deferred {
 		s.reply(lock, a, Refused, code, 0, false, p)
 	}
 }
 
-// Answer replies to an acquire that the table has not processed, in the order of the requests. Like Refuse, it does
+// Answer replies to an acquire that the table has not processed, in the order of the requests. It does
 // nothing else. Of the request it reads the session, the tag, the key and the owner. The kind is not Granted.
 func (s *Shard) Answer(now Time, a *Acquire, kind Kind, code protocol.Code) {
 	s.begin(now)

@@ -10,19 +10,19 @@ var atEachLimit = Refusals{Grant: protocol.CodeNoRoom, Wait: protocol.CodeQueueF
 
 func TestOnlyARefusalBehindAnOlderReplyIsDeferred(t *testing.T) {
 	x := newTable(t)
-	wantEqual(t, "deferred at a free key", x.AcquireOrDefer(x.at(), &Acquire{Session: 1, Key: keyK}, atEachLimit), false)
+	wantEqual(t, "deferred at a free key", x.Acquire(x.at(), &Acquire{Session: 1, Key: keyK}, atEachLimit), false)
 	x.wantReplies("1 no-room")
 
 	x.take(Acquire{Session: 1})
 	x.ask(Acquire{Session: 2})
-	wantEqual(t, "deferred behind another session", x.AcquireOrDefer(x.at(), &Acquire{Session: 3, Key: keyK}, atEachLimit), false)
+	wantEqual(t, "deferred behind another session", x.Acquire(x.at(), &Acquire{Session: 3, Key: keyK}, atEachLimit), false)
 	x.wantReplies("3 queue-full")
 
 	behind := &Acquire{Session: 2, Key: keyK}
-	wantEqual(t, "deferred behind its own session", x.AcquireOrDefer(x.at(), behind, atEachLimit), true)
+	wantEqual(t, "deferred behind its own session", x.Acquire(x.at(), behind, atEachLimit), true)
 	wantEqual(t, "a reply is held back", x.HoldsBack(2, keyK), false)
 
-	x.AcquireUnless(x.at(), behind, atEachLimit) // which never defers
+	x.Answer(x.at(), behind, Refused, protocol.CodeQueueFull)
 	wantEqual(t, "a reply is held back", x.HoldsBack(2, keyK), true)
 	wantEqual(t, "a reply to another session is held back", x.HoldsBack(3, keyK), false)
 	wantEqual(t, "a reply for another key is held back", x.HoldsBack(2, []byte("other")), false)

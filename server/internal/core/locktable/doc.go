@@ -44,7 +44,6 @@
 //   - store.go, leaseheap.go: how keys, grants and leases are stored without pointers
 //   - pool.go: keeps unused requests and queues
 //   - heap.go, fingerprint.go: a heap, and hashes of keys and nonces
-//   - old.go: the calls of earlier releases
 //   - check.go, digest.go: invariants and comparisons, for tests
 //
 // SPEC.md of the protocol module says what clients may rely on.

@@ -16,7 +16,7 @@ func TestWhatAnEndingTells(t *testing.T) {
 	x.Release(x.at(), keyK, 1)
 	x.pass(5 * sec)
 	x.keepAs(ann, 2)
-	x.BreakBy(x.at(), keyK, 2, "bob")
+	x.Break(x.at(), keyK, 2, "bob")
 	x.wantEnded("1 released", "2 broken by bob")
 
 	want := Ending{

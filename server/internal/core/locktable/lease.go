@@ -7,29 +7,23 @@ import (
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
-// Keep renews the lease: it ends `lease` from now, which may be sooner than before. Keep
-// returns the new lease, or false if the key isn't held with this token, or the grant is a record or
-// has had a soft break.
-//
-// The session becomes the holder. It knows the token, so that a lost reply to another
-// session must not undo the grant.
-func (s *Shard) Keep(now Time, session Session, key []byte, token uint64, lease time.Duration) (time.Duration, bool) {
-	return s.KeepAs(now, Keeper{Session: session}, key, token, lease)
-}
-
 // Keeper is who renews a lease.
 type Keeper struct {
 	Session  Session
 	MaxLease time.Duration // the account's, if it has one
 	MaxHold  time.Duration // how long after the grant its leases end at the latest (SPEC.md 10.5); 0: no limit
 
-	// With Unties, the grant is untied unless it is that of Owner, which may be nil (SPEC.md 4.11).
-	Unties bool
-	Owner  *Owner
+	// The grant is untied unless it is that of Owner, which may be nil (SPEC.md 4.11).
+	Owner *Owner
 }
 
-// KeepAs is Keep with the rules that depend on who asks.
-func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.Duration) (time.Duration, bool) {
+// Keep renews the lease: it ends `lease` from now, which may be sooner than before. Keep
+// returns the new lease, or false if the key isn't held with this token, or the grant is a record or
+// has had a soft break.
+//
+// The session becomes the holder. It knows the token, so that a lost reply to another
+// session must not undo the grant.
+func (s *Shard) Keep(now Time, k Keeper, key []byte, token uint64, lease time.Duration) (time.Duration, bool) {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {
@@ -53,7 +47,7 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	if lease <= 0 {
 		return 0, false
 	}
-	if k.Unties && len(s.ties) > 0 && !k.Owner.same(s.ownerOfGrant(g)) {
+	if len(s.ties) > 0 && !k.Owner.same(s.ownerOfGrant(g)) {
 		s.untieGrant(g)
 	}
 	s.noteKeeper(g, k.Owner)

@@ -10,7 +10,7 @@ func TestRenewalsEndAtMaxHold(t *testing.T) {
 	x.pass(time.Hour)
 	x.take(Acquire{Session: 1})
 	keep := func(k Keeper) time.Duration {
-		lease, held := x.KeepAs(x.at(), k, keyK, 1, time.Minute)
+		lease, held := x.Keep(x.at(), k, keyK, 1, time.Minute)
 		wantEqual(t, "the key is held", held, lease > 0)
 		return lease
 	}
@@ -26,7 +26,7 @@ func TestAGrantThatAnotherSessionHasRenewedIsNeverUndone(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
 	for _, session := range []Session{2, 1, 1} {
-		x.Keep(x.at(), session, keyK, 1, 0)
+		x.Keep(x.at(), Keeper{Session: session}, keyK, 1, 0)
 	}
 	x.Undo(x.at(), 1, keyK, 1, Place{})
 	x.wantLeft(30 * sec)

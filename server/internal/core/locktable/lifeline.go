@@ -63,13 +63,8 @@ func (s *store) untie(id *requestID) bool {
 }
 
 // Untie lets a grant outlive its client's lifeline (SPEC.md 4.11), as another process may rely on it. It returns
-// false if the key isn't held with this token.
-func (s *Shard) Untie(now Time, key []byte, token uint64) bool {
-	return s.UntieAs(now, nil, key, token)
-}
-
-// UntieAs is Untie for a client, which may be nil.
-func (s *Shard) UntieAs(now Time, by *Owner, key []byte, token uint64) bool {
+// false if the key isn't held with this token. by is the client that asks, and may be nil.
+func (s *Shard) Untie(now Time, by *Owner, key []byte, token uint64) bool {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {

@@ -22,14 +22,14 @@ func TestAnExitFindsItsGrants(t *testing.T) {
 	for token := uint64(1); token < 3000; token++ {
 		tiedTo[token] = rng.IntN(3)
 		nonce := tieOf(tiedTo[token]) + strings.Repeat("x", rng.IntN(12))
-		s.Acquire(0, Acquire{Session: 1, Key: key(token), Lease: time.Minute, Nonce: MakeNonce([]byte(nonce))})
+		s.Acquire(0, &Acquire{Session: 1, Key: key(token), Lease: time.Minute, Nonce: MakeNonce([]byte(nonce))}, Refusals{})
 		s.Effects()
 		switch recent, choice := token-rng.Uint64N(min(token, 10)), rng.IntN(20); {
 		case choice < 10:
 			s.Release(0, key(recent), recent)
 			delete(tiedTo, recent)
 		case choice < 14:
-			s.Untie(0, key(recent), recent)
+			s.Untie(0, nil, key(recent), recent)
 			delete(tiedTo, recent)
 		case choice == 19:
 			process := rng.IntN(3)
@@ -54,12 +54,12 @@ func TestAnUntieAndASoftBreakSurviveASnapshotAndAMerge(t *testing.T) {
 	const later = Time(5 * time.Second)
 	s := New(roomy())
 	for token, share := range []uint16{0, 2} {
-		s.Acquire(0, Acquire{Session: 1, Key: fmt.Append(nil, "k", token+1), Lease: time.Minute, Share: share, Nonce: MakeNonce([]byte(tieOf(1)))})
+		s.Acquire(0, &Acquire{Session: 1, Key: fmt.Append(nil, "k", token+1), Lease: time.Minute, Share: share, Nonce: MakeNonce([]byte(tieOf(1)))}, Refusals{})
 		s.Effects()
 	}
 	for token := uint64(1); token <= 2; token++ {
-		s.Untie(later, fmt.Append(nil, "k", token), token)
-		s.Revoke(later, fmt.Append(nil, "k", token), token, "ann")
+		s.Untie(later, nil, fmt.Append(nil, "k", token), token)
+		s.SoftBreak(later, fmt.Append(nil, "k", token), token, "ann")
 	}
 	s.Follow(later)
 	copied, merged := New(roomy()), New(roomy())
@@ -69,7 +69,7 @@ func TestAnUntieAndASoftBreakSurviveASnapshotAndAMerge(t *testing.T) {
 	for _, row := range rows {
 		copied.Apply(later, &row)
 	}
-	rows, _ = s.SnapshotSince(later).Next(later, 100, nil)
+	rows, _ = s.SnapshotForMerge(s.standbySince, later, false).Next(later, 100, nil)
 	for _, row := range rows {
 		merged.Merge(later, &row)
 		merged.Changes()
@@ -131,10 +131,9 @@ func TestWhatUntiesAGrant(t *testing.T) {
 		"a keep under another name":    {func(x *table) { x.keepAs(bob, 1) }, 30 * sec},
 		"a keep of another account":    {func(x *table) { x.keepAs(NewOwner("b", 2, "ann"), 1) }, 30 * sec},
 		"a keep without a hello":       {func(x *table) { x.keepAs(nil, 1) }, 30 * sec},
-		"a keep in an older cluster":   {func(x *table) { x.KeepAs(x.at(), Keeper{Owner: bob}, keyK, 1, 0) }, 2 * sec},
-		"an untie":                     {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), keyK, 1), true) }, 30 * sec},
-		"an untie with another token":  {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), keyK, 2), false) }, 2 * sec},
-		"an untie of another key":      {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), []byte("other"), 1), false) }, 2 * sec},
+		"an untie":                     {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), nil, keyK, 1), true) }, 30 * sec},
+		"an untie with another token":  {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), nil, keyK, 2), false) }, 2 * sec},
+		"an untie of another key":      {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), nil, []byte("other"), 1), false) }, 2 * sec},
 		"an earlier exit, then a keep": {func(x *table) { x.exit(always); x.keepAs(ann, 1) }, 30 * sec},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -152,7 +151,7 @@ func TestOnlyANonceThatBeginsWithATieIsTied(t *testing.T) {
 		x := newTable(t)
 		x.take(Acquire{Session: 1, Nonce: named(nonce)})
 		wantEqual(t, nonce+": the ties", len(x.ties), want)
-		x.Untie(x.at(), keyK, 1)
+		x.Untie(x.at(), nil, keyK, 1)
 		wantEqual(t, nonce+": the changes of an untie", len(x.changes), want)
 	}
 }
@@ -169,8 +168,8 @@ func TestASnapshotUntiesNothing(t *testing.T) {
 // The lease was last set long before, so only the change itself can bring the grant into a merge.
 func TestAMergeGetsALateUntieOrSoftBreak(t *testing.T) {
 	for kind, event := range map[ChangeKind]func(x *table){
-		GrantUntied:  func(x *table) { x.Untie(x.at(), keyK, 1) },
-		GrantRevoked: func(x *table) { x.Revoke(x.at(), keyK, 1, "ann") },
+		GrantUntied:     func(x *table) { x.Untie(x.at(), nil, keyK, 1) },
+		GrantSoftBroken: func(x *table) { x.SoftBreak(x.at(), keyK, 1, "ann") },
 	} {
 		x := newTable(t)
 		x.take(Acquire{Session: 1, Nonce: named(tieOf(1))})
@@ -178,7 +177,7 @@ func TestAMergeGetsALateUntieOrSoftBreak(t *testing.T) {
 		event(x)
 		x.Follow(x.at())
 		for _, s := range []*Shard{x.Shard, x.follower} {
-			rows, _ := s.SnapshotSince(Time(5*sec)).Next(x.at(), 10, nil)
+			rows, _ := s.SnapshotForMerge(s.standbySince, Time(5*sec), false).Next(x.at(), 10, nil)
 			wantEqual(t, "the last row", rows[len(rows)-1].Kind, kind)
 		}
 	}

@@ -33,7 +33,7 @@ type Holder struct {
 	Waited time.Duration
 	Record bool // its holder has finished; see Shard.Finish
 
-	Revoked bool // by a soft break; see Shard.Revoke
+	SoftBroken bool // see Shard.SoftBreak
 }
 
 // Queued describes a waiter to operators.
@@ -69,7 +69,7 @@ func (s *Shard) describe(h *Holding, lock *lockState) {
 func (s *Shard) describeHolder(h *Holder, g *grant) {
 	h.Token, h.Session, h.Since, h.Until = g.token, g.holder, g.since, s.ends(g)
 	h.Share, h.Record, h.Owner = g.share, g.record, s.ownerOfGrant(g)
-	h.Value, h.Waited, h.Revoked = s.valueOfGrant(g), s.waited(g), g.softBroken && !g.record
+	h.Value, h.Waited, h.SoftBroken = s.valueOfGrant(g), s.waited(g), g.softBroken && !g.record
 	// Accounts see and break the grants that they own, so the account stays.
 	if named := s.namedHolder(g); h.Owner != nil && named.Account == h.Owner.Account {
 		h.Owner = named

@@ -80,7 +80,7 @@ func TestListWhileItChanges(t *testing.T) {
 	const n = 1000
 	tokens := map[int]uint64{}
 	acquire := func(i int) {
-		s.Acquire(0, Acquire{Session: 1, Key: keyOf(i)})
+		s.Acquire(0, &Acquire{Session: 1, Key: keyOf(i)}, Refusals{})
 		tokens[i] = s.Effects()[0].Token
 	}
 	for i := range n {
@@ -110,11 +110,11 @@ func TestListWhileItChanges(t *testing.T) {
 func TestLookAtQueue(t *testing.T) {
 	s := New(roomy())
 	key := keyOf(0)
-	s.Acquire(0, Acquire{Session: 1, Key: key, Lease: time.Hour})
+	s.Acquire(0, &Acquire{Session: 1, Key: key, Lease: time.Hour}, Refusals{})
 	s.Effects()
 	for i := range 500 {
 		// They leave the queue in no order, so that the heap is not a sorted list.
-		s.Acquire(Time(i), Acquire{Session: Session(i + 2), Key: key, MayQueue: true})
+		s.Acquire(Time(i), &Acquire{Session: Session(i + 2), Key: key}, Refusals{})
 		s.Effects()
 	}
 	for i := 0; i < 500; i += 3 {
@@ -144,8 +144,8 @@ func TestLookAtStandby(t *testing.T) {
 	active, standby := New(cfg), New(cfg)
 	standby.Follow(0)
 	do := func(a Acquire, now Time) {
-		a.Key, a.MayQueue = []byte("k"), true
-		active.Acquire(now, a)
+		a.Key = []byte("k")
+		active.Acquire(now, &a, Refusals{})
 		active.Effects()
 		changes := active.Changes()
 		for i := range changes {
@@ -167,7 +167,7 @@ func TestLookAtStandby(t *testing.T) {
 		t.Error(diff)
 	}
 	standby.Promote(40, 0)
-	standby.Acquire(50, Acquire{Session: 9, Key: []byte("k"), MayQueue: true})
+	standby.Acquire(50, &Acquire{Session: 9, Key: []byte("k")}, Refusals{})
 	standby.Effects()
 	standby.Changes()
 	h, first, _ = standby.Look([]byte("k"), 10)
@@ -184,7 +184,7 @@ func TestStats(t *testing.T) {
 	}
 	acquire := func(now time.Duration, session Session, wait time.Duration) []Effect {
 		return at(now, func(now Time) {
-			s.Acquire(now, Acquire{Session: session, Key: []byte("k"), Wait: wait, Lease: time.Second, MayQueue: true})
+			s.Acquire(now, &Acquire{Session: session, Key: []byte("k"), Wait: wait, Lease: time.Second}, Refusals{})
 		})
 	}
 	acquire(0, 1, 0)
@@ -199,7 +199,7 @@ func TestStats(t *testing.T) {
 		t.Errorf("expired: %+v", got)
 	}
 	acquire(1600*ms, 5, 0)
-	if got := at(1700*ms, func(now Time) { s.Break(now, []byte("k"), 3) }); got[0].Token != 4 || got[0].Freed != Time(1700*ms) {
+	if got := at(1700*ms, func(now Time) { s.Break(now, []byte("k"), 3, "") }); got[0].Token != 4 || got[0].Freed != Time(1700*ms) {
 		t.Errorf("broken: %+v", got)
 	}
 	if got := acquire(1800*ms, 6, 10*ms); len(got) != 0 {

@@ -17,7 +17,7 @@ func TestLookups(t *testing.T) {
 	key := []byte("k")
 	for i, share := range []uint16{3, 2, 0, 5} { // two holders and two waiters
 		name := string(rune('a' + i))
-		s.AcquireUnless(0, &Acquire{Session: Session(i + 1), Key: key, Nonce: MakeNonce([]byte(name)), Share: share, Value: "of " + name}, Refusals{})
+		s.Acquire(0, &Acquire{Session: Session(i + 1), Key: key, Nonce: MakeNonce([]byte(name)), Share: share, Value: "of " + name}, Refusals{})
 		s.Effects()
 	}
 	for most, want := range map[int][]uint16{9: {3, 2, 0, 5}, 1: {3, 2, 0}} {

@@ -99,7 +99,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 	case GrantKept:
 		s.pendingMerge.add(s.now, Change{Kind: GrantMade, Key: c.Key, Token: c.Token ^ namesHolder, Lease: onlyNamed})
 		return false
-	case WaiterQueued, GrantUntied, GrantRevoked:
+	case WaiterQueued, GrantUntied, GrantSoftBroken:
 		s.pendingMerge.add(s.now, c)
 		return false
 	}

@@ -113,12 +113,12 @@ func (p *partition) do(op *partitionOp) {
 		}
 		side = 1
 	case "acquire":
-		s.Acquire(p.now, op.acq)
+		s.Acquire(p.now, &op.acq, Refusals{})
 	case "release", "keep":
 		if h, _, ok := s.Look(key, 0); ok && op.what == "release" {
 			s.Release(p.now, key, h.Token)
 		} else if ok {
-			s.Keep(p.now, 1, key, h.Token, op.acq.Lease)
+			s.Keep(p.now, Keeper{Session: 1}, key, h.Token, op.acq.Lease)
 		}
 	case "cancel":
 		s.Cancel(p.now, key, op.acq.Nonce)
@@ -139,7 +139,7 @@ func (p *partition) merge(into, times int) string {
 		s.Follow(p.now)
 	}
 	for range times {
-		rows, _ := p.sides[1-into].SnapshotSince(0).Next(p.now, 10000, nil)
+		rows, _ := p.sides[1-into].SnapshotForMerge(p.sides[1-into].standbySince, 0, false).Next(p.now, 10000, nil)
 		for i := range rows {
 			s.Merge(p.now, &rows[i])
 			s.Changes()
@@ -162,10 +162,10 @@ func TestMergeCommutes(t *testing.T) {
 				what: rapid.SampledFrom([]string{"acquire", "acquire", "acquire", "release", "keep", "cancel", "advance", "part"}).Draw(t, "what"),
 				side: rapid.IntRange(0, 1).Draw(t, "side"),
 				acq: Acquire{
-					Session: Session(rapid.IntRange(1, 3).Draw(t, "session")), MayQueue: true,
-					Key:   []byte(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key")),
-					Lease: rapid.SampledFrom([]time.Duration{500 * ms, 10 * time.Second}).Draw(t, "lease"),
-					Nonce: MakeNonce([]byte(rapid.SampledFrom([]string{"", "n1", "n2", "n3", "n4"}).Draw(t, "nonce"))),
+					Session: Session(rapid.IntRange(1, 3).Draw(t, "session")),
+					Key:     []byte(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key")),
+					Lease:   rapid.SampledFrom([]time.Duration{500 * ms, 10 * time.Second}).Draw(t, "lease"),
+					Nonce:   MakeNonce([]byte(rapid.SampledFrom([]string{"", "n1", "n2", "n3", "n4"}).Draw(t, "nonce"))),
 				},
 			}
 			if rapid.Bool().Draw(t, "shares") {

@@ -260,7 +260,7 @@ func (m *model) expireWait(r *mRequest) {
 	m.endRequest(r, Effect{Kind: TimedOut})
 }
 
-func (m *model) acquire(now Time, a Acquire) {
+func (m *model) acquire(now Time, a Acquire, mayQueue bool) (deferred bool) {
 	m.begin(now)
 	key := string(a.Key)
 	m.expireOverdue(key)
@@ -281,19 +281,19 @@ func (m *model) acquire(now Time, a Acquire) {
 	if a.Nonce != (Nonce{}) {
 		if m.isFinished(key, a.Nonce) {
 			m.endRequest(r, Effect{Kind: Refused, Code: protocol.CodeSpent})
-			return
+			return false
 		}
 		if g := m.withNonce(key, a.Nonce); g != nil {
 			g.severalSessions = g.severalSessions || g.holder != a.Session
 			m.endRequest(r, Effect{Kind: Granted, Token: g.token, Repeat: true})
-			return
+			return false
 		}
 		if old = m.queued(key, a.Nonce); old != nil && old.deadline() <= m.now {
 			m.expireWait(old)
 			m.grantNext(key)
 			if old = nil; m.isFinished(key, a.Nonce) {
 				m.endRequest(r, Effect{Kind: Refused, Code: protocol.CodeSpent})
-				return
+				return false
 			}
 		}
 		if old != nil {
@@ -316,7 +316,11 @@ func (m *model) acquire(now Time, a Acquire) {
 	case a.Wait < 0:
 		m.finish(key, a.Nonce)
 		m.endRequest(r, Effect{Kind: TimedOut})
-	case old == nil && (!a.MayQueue || waiters >= m.cfg.MaxWaitersPerKey):
+	case old == nil && (!mayQueue || waiters >= m.cfg.MaxWaitersPerKey):
+		if slices.ContainsFunc(m.pending, func(o *mRequest) bool { return o != r && o.session == r.session && o.key == key }) {
+			m.pending = slices.DeleteFunc(m.pending, func(o *mRequest) bool { return o == r })
+			return true
+		}
 		m.endRequest(r, Effect{Kind: Refused, Code: protocol.CodeQueueFull})
 	default:
 		m.enqueue(r)
@@ -324,6 +328,7 @@ func (m *model) acquire(now Time, a Acquire) {
 	if old != nil {
 		m.grantNext(key) // the old request may have stood before others
 	}
+	return false
 }
 
 func (m *model) enqueue(r *mRequest) {

@@ -15,10 +15,10 @@ func TestRequestsWithTheSameFingerprint(t *testing.T) {
 		for _, waits := range []bool{false, true} {
 			s, nonce := New(roomy()), named("n")
 			if waits {
-				s.AcquireUnless(0, &Acquire{Session: 1, Key: keyK}, Refusals{})
+				s.Acquire(0, &Acquire{Session: 1, Key: keyK}, Refusals{})
 				s.Effects()
 			}
-			s.AcquireUnless(0, &Acquire{Session: 2, Key: keyK, Nonce: nonce}, Refusals{})
+			s.Acquire(0, &Acquire{Session: 2, Key: keyK, Nonce: nonce}, Refusals{})
 			s.Effects()
 			id := s.findRequestID(fingerprintOf(keyK, &nonce))
 			s.requestIDs.Remove(id.ref, s.idHash.of(id.fp), &id.next)
@@ -27,7 +27,7 @@ func TestRequestsWithTheSameFingerprint(t *testing.T) {
 			before := string(s.Digest(nil))
 
 			wantEqual(t, name+": it is granted", s.Granted(keyK, named("other")), false)
-			s.AcquireUnless(0, &other, Refusals{})
+			s.Acquire(0, &other, Refusals{})
 			if got := s.Effects(); len(got) != 1 || got[0].Code != protocol.CodeSpent {
 				t.Errorf("%s: the acquire causes %v", name, show(got))
 			}

@@ -122,6 +122,9 @@ func (o *observer) add(r *observed) {
 	o.pending = append(o.pending, r)
 }
 
+// forgetLast is for a request that the table has deferred.
+func (o *observer) forgetLast() { o.pending = o.pending[:len(o.pending)-1] }
+
 // markFinished records that a request is finished. If few are remembered, it may be
 // forgotten at any time, and nothing is certain.
 func (o *observer) markFinished(key string, nonce Nonce) {

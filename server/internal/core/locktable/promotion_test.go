@@ -19,7 +19,7 @@ func TestRepeatAfterAPromotionIsRecorded(t *testing.T) {
 	s.Apply(0, &Change{Kind: GrantMade, Key: []byte("k"), Token: 7, Nonce: nonce, Lease: 10 * time.Second})
 	s.Promote(0, 2*time.Second)
 	s.Changes()
-	s.Acquire(0, Acquire{Session: 1, Key: []byte("k"), Nonce: nonce})
+	s.Acquire(0, &Acquire{Session: 1, Key: []byte("k"), Nonce: nonce}, Refusals{})
 	effects, changes := s.Effects(), s.Changes()
 	const longer = 2*time.Second + 10*time.Millisecond // the gap, and a thousandth of the lease
 	if len(effects) != 1 || effects[0].Token != 7 || effects[0].Lease != 10*time.Second+longer {

@@ -120,13 +120,12 @@ func TestAgainstModel(t *testing.T) {
 				nonce = MakeNonce([]byte(genNonce.Draw(t, "nonce")))
 			}
 			g.acquire(Acquire{
-				Session:  drawSession(t, g),
-				Wait:     genWait.Draw(t, "wait"),
-				Lease:    genLease.Draw(t, "lease"),
-				Nonce:    nonce,
-				Share:    share,
-				MayQueue: genTenth.Draw(t, "may queue") != 0,
-			}, genKey.Draw(t, "key"))
+				Session: drawSession(t, g),
+				Wait:    genWait.Draw(t, "wait"),
+				Lease:   genLease.Draw(t, "lease"),
+				Nonce:   nonce,
+				Share:   share,
+			}, genKey.Draw(t, "key"), genTenth.Draw(t, "may queue") != 0)
 		}
 		advance := func(t *rapid.T) {
 			step(t, g)

@@ -12,12 +12,7 @@ import (
 
 // Finish turns the grant into a record with this value, which must not be empty (SPEC.md 4.8).
 // It returns the new lease, or false if the key isn't held with this token.
-func (s *Shard) Finish(now Time, session Session, key []byte, token uint64, lease time.Duration, value string) (time.Duration, bool) {
-	return s.FinishAs(now, Keeper{Session: session}, key, token, lease, value)
-}
-
-// FinishAs is Finish with the maximum of who asks.
-func (s *Shard) FinishAs(now Time, k Keeper, key []byte, token uint64, lease time.Duration, value string) (time.Duration, bool) {
+func (s *Shard) Finish(now Time, k Keeper, key []byte, token uint64, lease time.Duration, value string) (time.Duration, bool) {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {

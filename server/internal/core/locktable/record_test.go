@@ -8,7 +8,7 @@ import (
 func TestLateRequestsOfItsHolderLeaveARecordAlone(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1, Nonce: named(tieOf(1)), Value: "running"})
-	lease, held := x.Finish(x.at(), 1, keyK, 1, time.Hour, "done")
+	lease, held := x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, time.Hour, "done")
 	if !held || lease != time.Hour {
 		t.Fatalf("the finish got %v, held: %v", lease, held)
 	}
@@ -24,8 +24,8 @@ func TestLateRequestsOfItsHolderLeaveARecordAlone(t *testing.T) {
 func TestAnotherFinishReplacesValueAndLease(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
-	x.Finish(x.at(), 1, keyK, 1, time.Hour, "first")
-	x.Finish(x.at(), 2, keyK, 1, time.Minute, "second")
+	x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, time.Hour, "first")
+	x.Finish(x.at(), Keeper{Session: 2}, keyK, 1, time.Minute, "second")
 	x.wantLeft(time.Minute)
 	wantEqual(t, "the value", x.holder().Value, "second")
 	wantEqual(t, "the session", x.holder().Session, 2)
@@ -37,7 +37,7 @@ func TestOnlyAHolderCanFinish(t *testing.T) {
 	x := newTable(t)
 	wantRefused := func(what string, token uint64) {
 		t.Helper()
-		_, held := x.Finish(x.at(), 1, keyK, token, time.Hour, "done")
+		_, held := x.Finish(x.at(), Keeper{Session: 1}, keyK, token, time.Hour, "done")
 		wantEqual(t, what+" is finished", held, false)
 	}
 	wantRefused("a free key", 1)
@@ -50,6 +50,6 @@ func TestOnlyAHolderCanFinish(t *testing.T) {
 func TestARecordHasTheMaxLeaseOfItsAccountAndNoMaxHold(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
-	x.FinishAs(x.at(), Keeper{MaxLease: 12 * time.Minute, MaxHold: time.Minute}, keyK, 1, time.Hour, "done")
+	x.Finish(x.at(), Keeper{MaxLease: 12 * time.Minute, MaxHold: time.Minute}, keyK, 1, time.Hour, "done")
 	x.wantLeft(13 * time.Minute)
 }

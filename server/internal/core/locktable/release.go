@@ -11,13 +11,8 @@ func (s *Shard) Release(now Time, key []byte, token uint64) bool {
 // Break ends the grant on behalf of an operator, as if its lease ended now. holder is the
 // token under which the key was held, 0 if it was free: the grant was broken if it equals
 // `token`. If the key has other holders only, holder is the first of them. next is the last
-// token that the key was granted under instead, 0 if it was not.
-func (s *Shard) Break(now Time, key []byte, token uint64) (holder, next uint64) {
-	return s.BreakBy(now, key, token, "")
-}
-
-// BreakBy is Break, and tells who has asked for it.
-func (s *Shard) BreakBy(now Time, key []byte, token uint64, by string) (holder, next uint64) {
+// token that the key was granted under instead, 0 if it was not. by names who has asked for it.
+func (s *Shard) Break(now Time, key []byte, token uint64, by string) (holder, next uint64) {
 	return s.releaseOrBreak(now, key, token, Broken, []byte(by[:min(len(by), MaxLabel)]))
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 func TestWhenAResumedLockEndsWithItsProcess(t *testing.T) {
-	untie := func(x *table, by *Owner) { x.UntieAs(x.at(), by, keyK, 1) }
+	untie := func(x *table, by *Owner) { x.Untie(x.at(), by, keyK, 1) }
 	for name, tt := range map[string]struct {
 		event  func(x *table)
 		exited *Owner
@@ -24,7 +24,7 @@ func TestWhenAResumedLockEndsWithItsProcess(t *testing.T) {
 		"detached without a name":       {func(x *table) { x.keepAs(bob, 1); untie(x, nil) }, bob, 30 * sec},
 		"a late untie of its owner":     {func(x *table) { x.keepAs(bob, 1); untie(x, ann) }, bob, 2 * sec},
 		"its lease ends with the delay": {func(x *table) { x.pass(28 * sec) }, ann, 2 * sec},
-		"it is a record":                {func(x *table) { x.Finish(x.at(), 1, keyK, 1, 0, "done") }, ann, 30 * sec},
+		"it is a record":                {func(x *table) { x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, 0, "done") }, ann, 30 * sec},
 		"after a failover":              {func(x *table) { x.keepAs(bob, 1); x.Follow(x.at()); x.Promote(x.at(), 0) }, bob, 30 * sec},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,8 +85,8 @@ func TestTheClaimsOfALifeline(t *testing.T) {
 		want  *Owner
 	}{
 		"held":     {func(*table) {}, ann},
-		"untied":   {func(x *table) { x.Untie(x.at(), keyK, 1) }, nil},
-		"a record": {func(x *table) { x.Finish(x.at(), 1, keyK, 1, 0, "done") }, nil},
+		"untied":   {func(x *table) { x.Untie(x.at(), nil, keyK, 1) }, nil},
+		"a record": {func(x *table) { x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, 0, "done") }, nil},
 		"released": {func(x *table) { x.Release(x.at(), keyK, 1) }, nil},
 		"run out":  {func(x *table) { x.late(30 * sec) }, nil},
 	} {

@@ -208,7 +208,15 @@ func (g *rig) checkNext() {
 	g.t.Fatalf("Next is %v, want %v", time.Duration(got), time.Duration(want))
 }
 
-func (g *rig) acquire(a Acquire, key string) {
+// unlessWaiting returns the refusals of a node that has no room for a waiter, unless mayWait is true.
+func unlessWaiting(mayWait bool) Refusals {
+	if mayWait {
+		return Refusals{}
+	}
+	return Refusals{Wait: protocol.CodeQueueFull}
+}
+
+func (g *rig) acquire(a Acquire, key string, mayQueue bool) {
 	g.t.Helper()
 	g.begin()
 	g.lastTag++
@@ -219,9 +227,19 @@ func (g *rig) acquire(a Acquire, key string) {
 	a.Owner = owners[a.Tag%uint64(len(owners))]
 	a.Key = g.key(key)
 	g.observer.acquire(&a)
-	g.model.acquire(g.now, a)
-	g.shard.Acquire(g.now, a)
+	want := g.model.acquire(g.now, a, mayQueue)
+	deferred := g.shard.Acquire(g.now, &a, unlessWaiting(mayQueue))
+	if deferred != want {
+		g.t.Fatalf("Acquire(%q) is deferred: %v, want %v", key, deferred, want)
+	}
+	if deferred {
+		g.observer.forgetLast()
+	}
 	g.after()
+	if deferred { // a node refuses it in the end, if its limit lasts
+		g.lastTag--
+		g.refuse(a.Session, key, protocol.CodeQueueFull)
+	}
 }
 
 func (g *rig) refuse(session Session, key string, code protocol.Code) {
@@ -231,7 +249,7 @@ func (g *rig) refuse(session Session, key string, code protocol.Code) {
 	g.observer.refuse(session, g.lastTag, key)
 	k := g.key(key)
 	g.model.refuse(g.now, session, g.lastTag, k, code)
-	g.shard.Refuse(g.now, session, g.lastTag, k, code)
+	g.shard.Answer(g.now, &Acquire{Session: session, Tag: g.lastTag, Key: k}, Refused, code)
 	g.after()
 }
 
@@ -257,7 +275,7 @@ func (g *rig) breakKey(key string, token uint64) (holder, next uint64) {
 	g.begin()
 	k := g.key(key)
 	wantHolder, wantNext := g.model.breakKey(g.now, k, token)
-	holder, next = g.shard.Break(g.now, k, token)
+	holder, next = g.shard.Break(g.now, k, token, "")
 	if holder != wantHolder || next != wantNext {
 		g.t.Fatalf("Break(%q, %d) = %d, %d, want %d, %d", key, token, holder, next, wantHolder, wantNext)
 	}
@@ -275,7 +293,7 @@ func (g *rig) keep(session Session, key string, token uint64, lease time.Duratio
 	g.begin()
 	k := g.key(key)
 	want, wantOK := g.model.keep(g.now, session, k, token, lease)
-	got, ok := g.shard.Keep(g.now, session, k, token, lease)
+	got, ok := g.shard.Keep(g.now, Keeper{Session: session}, k, token, lease)
 	if got != want || ok != wantOK {
 		g.t.Fatalf("Keep(%q, %d, %v) = %v, %v, want %v, %v", key, token, lease, got, ok, want, wantOK)
 	}

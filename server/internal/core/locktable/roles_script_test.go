@@ -83,7 +83,7 @@ func (s *roleScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "acquire":
 		q := s.acquire(&a)
 		a.end()
-		s.shard.Acquire(s.now, q)
+		s.shard.Acquire(s.now, &q, Refusals{})
 	case "serve":
 		s.shard.Serve(s.now)
 		a.end()
@@ -94,7 +94,7 @@ func (s *roleScript) run(t *testing.T, d *datadriven.TestData) string {
 		session, key := s.session(a.next()), a.next()
 		a.end()
 		s.lastTag++
-		s.shard.TimeOut(s.now, session, s.lastTag, []byte(key))
+		s.shard.Answer(s.now, &Acquire{Session: session, Tag: s.lastTag, Key: []byte(key)}, TimedOut, 0)
 	case "release":
 		key, token := a.next(), a.number(a.next())
 		a.end()
@@ -107,7 +107,7 @@ func (s *roleScript) run(t *testing.T, d *datadriven.TestData) string {
 			lease = a.duration(v)
 		}
 		a.end()
-		if _, ok := s.shard.Keep(s.now, 0, []byte(key), token, lease); !ok {
+		if _, ok := s.shard.Keep(s.now, Keeper{Session: 0}, []byte(key), token, lease); !ok {
 			out.WriteString("not held\n")
 		}
 	case "cancel":
@@ -132,7 +132,7 @@ func (s *roleScript) run(t *testing.T, d *datadriven.TestData) string {
 		session, key, code := s.session(a.next()), a.next(), a.code(a.next())
 		a.end()
 		s.lastTag++
-		s.shard.Refuse(s.now, session, s.lastTag, []byte(key), code)
+		s.shard.Answer(s.now, &Acquire{Session: session, Tag: s.lastTag, Key: []byte(key)}, Refused, code)
 	case "advance":
 		by, most := a.duration(a.next()), math.MaxInt
 		if v, ok := a.take("most"); ok {
@@ -218,7 +218,7 @@ func (s *roleScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "rows":
 		n := s.shard.Snapshot()
 		if v, ok := a.take("since"); ok {
-			n = s.shard.SnapshotSince(Time(a.duration(v)))
+			n = s.shard.SnapshotForMerge(s.shard.standbySince, Time(a.duration(v)), false)
 		}
 		a.end()
 		rows, more := n.Next(s.now, math.MaxInt, nil)
@@ -258,7 +258,7 @@ func (s *roleScript) session(name string) Session {
 
 func (s *roleScript) acquire(a *arguments) Acquire {
 	s.lastTag++
-	q := Acquire{Session: s.session(a.next()), Tag: s.lastTag, MayQueue: true}
+	q := Acquire{Session: s.session(a.next()), Tag: s.lastTag}
 	q.Key = []byte(a.next())
 	if v, ok := a.take("wait"); ok {
 		if q.Wait = protocol.NoQueue; v != "-1" {
@@ -272,9 +272,6 @@ func (s *roleScript) acquire(a *arguments) Acquire {
 		q.Nonce = a.nonce(v)
 	}
 	q.Share = a.share()
-	if _, ok := a.take("no-room"); ok {
-		q.MayQueue = false
-	}
 	return q
 }
 

@@ -146,13 +146,13 @@ func TestRoles(t *testing.T) {
 			}
 			p.tag++
 			a := Acquire{
-				Session: session, Tag: p.tag, Key: []byte(genKey.Draw(t, "key")), MayQueue: true,
+				Session: session, Tag: p.tag, Key: []byte(genKey.Draw(t, "key")),
 				Wait: genWait.Draw(t, "wait"), Lease: genLease.Draw(t, "lease"),
 				Nonce: MakeNonce([]byte(genNonce.Draw(t, "nonce"))), Share: genShareOrNone.Draw(t, "share"),
 			}
 			of := replyOrderKey{node, session, string(a.Key)}
 			p.pending[of] = append(p.pending[of], p.tag)
-			p.nodes[node].Acquire(p.now, a)
+			p.nodes[node].Acquire(p.now, &a, Refusals{})
 			p.after(node, false)
 		}
 		advance := func(t *rapid.T) {
@@ -188,7 +188,7 @@ func TestRoles(t *testing.T) {
 			"keep": func(t *rapid.T) {
 				pass(t)
 				key := genKey.Draw(t, "key")
-				p.nodes[p.active].Keep(p.now, 1, []byte(key), p.newest[key], genLease.Draw(t, "lease"))
+				p.nodes[p.active].Keep(p.now, Keeper{Session: 1}, []byte(key), p.newest[key], genLease.Draw(t, "lease"))
 				p.after(p.active, false)
 			},
 			"cancel": func(t *rapid.T) {
@@ -205,7 +205,7 @@ func TestRoles(t *testing.T) {
 				key := genKey.Draw(t, "key")
 				of := replyOrderKey{node, session, key}
 				p.pending[of] = append(p.pending[of], p.tag)
-				p.nodes[node].Refuse(p.now, session, p.tag, []byte(key), protocol.CodeBadRequest)
+				p.nodes[node].Answer(p.now, &Acquire{Session: session, Tag: p.tag, Key: []byte(key)}, Refused, protocol.CodeBadRequest)
 				p.after(node, false)
 			},
 			"drop": func(t *rapid.T) {

@@ -33,11 +33,11 @@ func nonceOf(i int) Nonce { return MakeNonce(fmt.Appendf(nil, "0123456789abcdef-
 // queueUp makes session 1 hold the key and n others, from 2 on, wait for it.
 func queueUp(s *Shard, key []byte, n int, nonces bool) {
 	for i := range n + 1 {
-		a := Acquire{Session: Session(i + 1), Key: key, MayQueue: true}
+		a := Acquire{Session: Session(i + 1), Key: key}
 		if nonces {
 			a.Nonce = nonceOf(i)
 		}
-		s.Acquire(0, a)
+		s.Acquire(0, &a, Refusals{})
 		s.Effects()
 	}
 }
@@ -183,7 +183,7 @@ func TestScale(t *testing.T) {
 			order := rand.New(rand.NewPCG(1, 2)).Perm(n)
 			return func() {
 				for _, i := range order {
-					s.Acquire(0, Acquire{Session: Session(n + i + 2), Key: key, Nonce: nonceOf(i + 1), MayQueue: true})
+					s.Acquire(0, &Acquire{Session: Session(n + i + 2), Key: key, Nonce: nonceOf(i + 1)}, Refusals{})
 					s.Effects()
 				}
 				s.EndSessions(0, Refused, protocol.CodeStopping)
@@ -201,7 +201,7 @@ func TestScale(t *testing.T) {
 		}},
 		{"one session's waiters, dropped at once", func(s *Shard, n int) func() {
 			for range n + 1 {
-				s.Acquire(0, Acquire{Session: 1, Key: key, MayQueue: true})
+				s.Acquire(0, &Acquire{Session: 1, Key: key}, Refusals{})
 				s.Effects()
 			}
 			return func() {
@@ -211,11 +211,11 @@ func TestScale(t *testing.T) {
 		}},
 		{"delayed replies that are sent at once", func(s *Shard, n int) func() {
 			for i := range n + 2 {
-				a := Acquire{Session: 1, Key: key, MayQueue: true}
+				a := Acquire{Session: 1, Key: key}
 				if i > 1 {
 					a.Wait = ms
 				}
-				s.Acquire(0, a)
+				s.Acquire(0, &a, Refusals{})
 				s.Effects()
 			}
 			return func() {
@@ -231,7 +231,7 @@ func TestScale(t *testing.T) {
 		}},
 		{"readers behind a writer, granted and released", func(s *Shard, n int) func() {
 			for i := range n + 1 {
-				s.Acquire(0, Acquire{Session: Session(i + 1), Key: key, Share: uint16(min(i, 1)) * protocol.AnyShare, MayQueue: true})
+				s.Acquire(0, &Acquire{Session: Session(i + 1), Key: key, Share: uint16(min(i, 1)) * protocol.AnyShare}, Refusals{})
 				s.Effects()
 			}
 			return func() {
@@ -243,7 +243,7 @@ func TestScale(t *testing.T) {
 		}},
 		{"waits that end together", func(s *Shard, n int) func() {
 			for i := range n + 1 {
-				s.Acquire(0, Acquire{Session: Session(i + 1), Key: key, Wait: ms, MayQueue: true})
+				s.Acquire(0, &Acquire{Session: Session(i + 1), Key: key, Wait: ms}, Refusals{})
 				s.Effects()
 			}
 			return func() {
@@ -298,7 +298,7 @@ func TestMillionLeases(t *testing.T) {
 	key := keyOf(0)
 	for i := range n {
 		key = fmt.Appendf(key[:0], "orders/customer/%08d", i)
-		s.Acquire(Time(i), Acquire{Session: 1, Key: key, Lease: time.Second})
+		s.Acquire(Time(i), &Acquire{Session: 1, Key: key, Lease: time.Second}, Refusals{})
 		s.Effects()
 	}
 	if got := s.Held(); got != n {
@@ -344,7 +344,7 @@ func TestAllocs(t *testing.T) {
 		check(t, func() {
 			token++
 			a.Key = keys[token%100]
-			s.Acquire(0, a)
+			s.Acquire(0, &a, Refusals{})
 			s.Effects()
 			if !s.Release(0, a.Key, token) {
 				t.Fatal("not granted")
@@ -371,7 +371,7 @@ func TestAllocs(t *testing.T) {
 			c.tokens++
 			s.Effects()
 			apply(standby, s.Changes(), 1)
-			lease, _ = s.Keep(0, 1, c.key, c.tokens, lease)
+			lease, _ = s.Keep(0, Keeper{Session: 1}, c.key, c.tokens, lease)
 			apply(standby, s.Changes(), 1)
 			s.Release(0, c.key, c.tokens)
 			apply(standby, s.Changes(), 1)
@@ -424,7 +424,7 @@ func TestAllocs(t *testing.T) {
 	t.Run("keep", func(t *testing.T) {
 		s, c := New(roomy()), cycle{key: []byte("k")}
 		c.acquire(s)
-		check(t, func() { s.Keep(0, 1, c.key, 1, time.Minute); s.Effects() })
+		check(t, func() { s.Keep(0, Keeper{Session: 1}, c.key, 1, time.Minute); s.Effects() })
 	})
 	for _, waiters := range []int{1, 100} {
 		t.Run(fmt.Sprintf("grant to next with %d waiters", waiters), func(t *testing.T) {
@@ -436,15 +436,15 @@ func TestAllocs(t *testing.T) {
 	t.Run("wait, time out, delayed reply", func(t *testing.T) {
 		s, now := New(roomy()), Time(0)
 		key := []byte("k")
-		s.Acquire(0, Acquire{Session: 1, Key: key, Lease: time.Hour})
+		s.Acquire(0, &Acquire{Session: 1, Key: key, Lease: time.Hour}, Refusals{})
 		s.Effects()
 		check(t, func() {
 			for _, wait := range []time.Duration{2 * ms, ms} {
-				s.Acquire(now, Acquire{Session: 2, Key: key, Wait: wait, MayQueue: true})
+				s.Acquire(now, &Acquire{Session: 2, Key: key, Wait: wait}, Refusals{})
 				s.Effects()
 			}
 			now += Time(2 * ms)
-			s.Keep(now, 1, key, 1, time.Hour)
+			s.Keep(now, Keeper{Session: 1}, key, 1, time.Hour)
 			s.Effects()
 			s.Advance(now, 256)
 			if len(s.Effects()) != 2 {
@@ -455,11 +455,11 @@ func TestAllocs(t *testing.T) {
 	t.Run("queue up and drop", func(t *testing.T) {
 		s, session := New(roomy()), Session(1)
 		key := []byte("k")
-		s.Acquire(0, Acquire{Session: 1, Key: key, Lease: time.Hour})
+		s.Acquire(0, &Acquire{Session: 1, Key: key, Lease: time.Hour}, Refusals{})
 		s.Effects()
 		check(t, func() {
 			session++
-			s.Acquire(0, Acquire{Session: session, Key: key, MayQueue: true})
+			s.Acquire(0, &Acquire{Session: session, Key: key}, Refusals{})
 			s.Effects()
 			s.Drop(0, session)
 			s.Effects()
@@ -497,14 +497,14 @@ type cycle struct {
 
 func (c *cycle) acquire(s *Shard) {
 	c.acquires++
-	a := Acquire{Session: Session(c.acquires%1000 + 1), Key: c.key, Share: c.share, MayQueue: true}
+	a := Acquire{Session: Session(c.acquires%1000 + 1), Key: c.key, Share: c.share}
 	if c.nonce {
 		for i, n := 0, c.acquires; i < len(c.number); i, n = i+1, n>>4 {
 			c.number[i] = "0123456789abcdef"[n&15]
 		}
 		a.Nonce = MakeNonce(c.number[:])
 	}
-	s.Acquire(0, a)
+	s.Acquire(0, &a, Refusals{})
 }
 
 // uncontended acquires and releases.
@@ -560,7 +560,7 @@ func TestFinishedIDsAfterABurst(t *testing.T) {
 			}
 		}
 		s.Cancel(now, []byte("k"), MakeNonce([]byte("last")))
-		s.Acquire(now, Acquire{Session: 1, Key: []byte("k"), Nonce: MakeNonce([]byte("last"))})
+		s.Acquire(now, &Acquire{Session: 1, Key: []byte("k"), Nonce: MakeNonce([]byte("last"))}, Refusals{})
 		if e := s.Effects(); len(e) != 1 || e[0].Kind != Refused || e[0].Code != protocol.CodeSpent {
 			t.Errorf("after %d: %+v", n, e)
 		}

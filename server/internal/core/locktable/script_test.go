@@ -119,7 +119,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	result := ""
 	switch d.Cmd {
 	case "acquire":
-		q := Acquire{Session: s.session(a.next()), MayQueue: true}
+		q := Acquire{Session: s.session(a.next())}
 		key := a.next()
 		if v, ok := a.take("wait"); ok {
 			if q.Wait = protocol.NoQueue; v != "-1" {
@@ -133,11 +133,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 			q.Nonce = a.nonce(v)
 		}
 		q.Share = a.share()
-		if _, ok := a.take("no-room"); ok {
-			q.MayQueue = false
-		}
+		_, noRoom := a.take("no-room")
 		a.end()
-		s.acquire(q, key)
+		s.acquire(q, key, !noRoom)
 	case "refuse":
 		session, key := s.session(a.next()), a.next()
 		code := a.code(a.next())

@@ -33,7 +33,7 @@ func newSinceRig(t *testing.T) *sinceRig {
 			g.nodes[i].Follow(g.clocks[i])
 		}
 	}
-	g.nodes[0].Acquire(g.clocks[0], Acquire{Session: 1, Key: sinceKey, Lease: 100 * time.Hour})
+	g.nodes[0].Acquire(g.clocks[0], &Acquire{Session: 1, Key: sinceKey, Lease: 100 * time.Hour}, Refusals{})
 	g.stream(0, 1, 2)
 	return g
 }
@@ -45,7 +45,7 @@ func (g *sinceRig) pass(d time.Duration) {
 }
 
 func (g *sinceRig) acquire(node int, session Session) {
-	g.nodes[node].Acquire(g.clocks[node], Acquire{Session: session, Key: sinceKey, Nonce: sinceNonce, MayQueue: true})
+	g.nodes[node].Acquire(g.clocks[node], &Acquire{Session: session, Key: sinceKey, Nonce: sinceNonce}, Refusals{})
 }
 
 // stream replicates the changes of a node to others.
@@ -121,7 +121,7 @@ func (g *sinceRig) held(want time.Duration, when string, nodes ...int) {
 
 func (g *sinceRig) keep(node int) {
 	g.t.Helper()
-	if _, ok := g.nodes[node].Keep(g.clocks[node], 1, sinceKey, 1, 50*time.Hour); !ok {
+	if _, ok := g.nodes[node].Keep(g.clocks[node], Keeper{Session: 1}, sinceKey, 1, 50*time.Hour); !ok {
 		g.t.Fatal("not kept")
 	}
 }
@@ -151,7 +151,7 @@ func TestHeldSince(t *testing.T) {
 	other.Follow(0)
 	standby.Follow(0)
 	g.nodes[1].Follow(g.clocks[1])
-	rows, _ := g.nodes[1].SnapshotSince(0).Next(g.clocks[1], 1000, nil)
+	rows, _ := g.nodes[1].SnapshotForMerge(g.nodes[1].standbySince, 0, false).Next(g.clocks[1], 1000, nil)
 	for i := range rows {
 		other.Merge(0, &rows[i])
 		changes := other.Changes()
@@ -229,7 +229,7 @@ func TestWaitingSince(t *testing.T) {
 	g.stream(2, 0, 1)
 	g.nodes[2].Undo(g.clocks[2], 2, sinceKey, lost.Token, lost.Place)
 	g.stream(2, 0, 1)
-	g.nodes[2].Acquire(g.clocks[2], Acquire{Session: 3, Key: sinceKey, Lease: 100 * time.Hour})
+	g.nodes[2].Acquire(g.clocks[2], &Acquire{Session: 3, Key: sinceKey, Lease: 100 * time.Hour}, Refusals{})
 	g.stream(2, 0, 1)
 	g.pass(time.Second)
 	g.waits(12*time.Hour+2*time.Second, "undone", 0, 1)
@@ -245,7 +245,7 @@ func TestWaitingSinceUnknown(t *testing.T) {
 	g := newSinceRig(t)
 	g.pass(time.Hour)
 	g.nodes[1].Promote(g.clocks[1], 0)
-	g.nodes[1].Acquire(g.clocks[1], Acquire{Session: 1, Key: sinceKey, MayQueue: true})
+	g.nodes[1].Acquire(g.clocks[1], &Acquire{Session: 1, Key: sinceKey}, Refusals{})
 	g.nodes[1].Follow(g.clocks[1])
 	g.pass(time.Second)
 	g.nodes[1].Promote(g.clocks[1], 0)
@@ -286,7 +286,7 @@ func TestWaitingSinceAfterPartition(t *testing.T) {
 			g.pass(time.Minute)
 			g.nodes[0].Follow(g.clocks[0])
 			g.nodes[2].Follow(g.clocks[2])
-			rows, _ := g.nodes[2].SnapshotSince(0).Next(g.clocks[2], 1000, nil)
+			rows, _ := g.nodes[2].SnapshotForMerge(g.nodes[2].standbySince, 0, false).Next(g.clocks[2], 1000, nil)
 			for i := range rows {
 				if rows[i].Kind == WaiterQueued {
 					g.nodes[0].Merge(g.clocks[0], &rows[i])

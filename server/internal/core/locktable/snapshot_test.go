@@ -27,7 +27,7 @@ func TestASnapshotForAMergeHasOnlyWhatEndedSinceTheSplit(t *testing.T) {
 	x.pass(2 * sec)
 	x.Cancel(x.at(), keyK, named("after"))
 	x.Follow(x.at())
-	rows, _ := x.SnapshotSince(Time(sec)).Next(x.at(), 10, nil)
+	rows, _ := x.SnapshotForMerge(x.standbySince, Time(sec), false).Next(x.at(), 10, nil)
 	if len(rows) != 2 || rows[1].Kind != FinishedEarlier || rows[1].Age != 0 {
 		t.Errorf("the rows are %+v", rows)
 	}
@@ -54,7 +54,7 @@ func TestASnapshotForAMergeNamesTheOldHoldersBesideANewOne(t *testing.T) {
 	take("changed")
 	x.pass(5 * sec)
 	take("changed")
-	x.Keep(x.at(), 1, []byte("renewed"), 1, time.Hour)
+	x.Keep(x.at(), Keeper{Session: 1}, []byte("renewed"), 1, time.Hour)
 	rows, _ := x.SnapshotForMerge(x.at(), Time(3*sec), false).Next(x.at(), 10, nil)
 	leases := map[uint64]time.Duration{}
 	for _, row := range rows[1:] {

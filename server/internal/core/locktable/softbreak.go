@@ -9,12 +9,10 @@ import (
 // A soft break (SPEC.md 7.6) takes a lock away without ending its lease early. The grant stays until it is released or its
 // lease ends, and only its renewals are refused. So the holder's own count of the lease stays true, and a holder that does not
 // hang stops in time.
-//
-// The exported names call a soft break Revoke.
 
-// Revoke is the soft break: the grant can't be renewed any more, and counts as broken when it ends. A record
+// SoftBreak refuses all further renewals of the grant, which counts as broken when it ends. A record
 // has no holder that must stop, so it ends at once. The results are those of [Shard.Break].
-func (s *Shard) Revoke(now Time, key []byte, token uint64, by string) (holder, next uint64) {
+func (s *Shard) SoftBreak(now Time, key []byte, token uint64, by string) (holder, next uint64) {
 	s.begin(now)
 	s.mustServe()
 	var g *grant
@@ -22,7 +20,7 @@ func (s *Shard) Revoke(now Time, key []byte, token uint64, by string) (holder, n
 		g = s.holderWith(lock, token)
 	}
 	if g == nil || g.record || s.isOver(g) {
-		return s.BreakBy(now, key, token, by)
+		return s.Break(now, key, token, by)
 	}
 	if invariants.Enabled {
 		defer s.check()
@@ -44,5 +42,5 @@ func (s *store) breakSoftly(g *grant, by []byte) {
 }
 
 func (s *store) softBreakChange(g *grant) Change {
-	return Change{Kind: GrantRevoked, Key: s.keyOfGrant(g), Token: g.token, Owner: s.softBrokenBy[g.token]}
+	return Change{Kind: GrantSoftBroken, Key: s.keyOfGrant(g), Token: g.token, Owner: s.softBrokenBy[g.token]}
 }

@@ -16,11 +16,11 @@ func TestASoftBreakRefusesRenewalsAndWaitsForTheHolder(t *testing.T) {
 			x.take(Acquire{Session: 1})
 			x.ask(Acquire{Session: 2})
 			for _, by := range []string{"ann", "bob"} {
-				holder, next := x.Revoke(x.at(), keyK, 1, by)
+				holder, next := x.SoftBreak(x.at(), keyK, 1, by)
 				wantEqual(t, "the holder and the next one", [2]uint64{holder, next}, [2]uint64{1, 0})
 			}
 			wantEqual(t, "a keep succeeds", x.keepAs(nil, 1), false)
-			wantEqual(t, "operators see the break", x.holder().Revoked, true)
+			wantEqual(t, "operators see the break", x.holder().SoftBroken, true)
 			x.wantLeft(30 * sec)
 			x.wantReplies()
 
@@ -35,16 +35,16 @@ func TestASoftBreakRefusesRenewalsAndWaitsForTheHolder(t *testing.T) {
 
 func TestASoftBreakOfWhatIsNotHeld(t *testing.T) {
 	x := newTable(t)
-	holder, _ := x.Revoke(x.at(), keyK, 1, "ann")
+	holder, _ := x.SoftBreak(x.at(), keyK, 1, "ann")
 	wantEqual(t, "the holder of a free key", holder, 0)
 
 	x.take(Acquire{Session: 1})
-	holder, _ = x.Revoke(x.at(), keyK, 7, "ann")
+	holder, _ = x.SoftBreak(x.at(), keyK, 7, "ann")
 	wantEqual(t, "the holder under another token", holder, 1)
-	wantEqual(t, "that holder is broken", x.holder().Revoked, false)
+	wantEqual(t, "that holder is broken", x.holder().SoftBroken, false)
 
 	x.late(30 * sec)
-	holder, _ = x.Revoke(x.at(), keyK, 1, "ann")
+	holder, _ = x.SoftBreak(x.at(), keyK, 1, "ann")
 	wantEqual(t, "the holder after its lease", holder, 0)
 	x.wantEnded("1 expired")
 }
@@ -54,7 +54,7 @@ func TestTheNameOfASoftBreakFitsAChange(t *testing.T) {
 	for by, want := range map[string]string{"": "?", long + "more": long} {
 		x := newTable(t)
 		x.take(Acquire{Session: 1})
-		x.Revoke(x.at(), keyK, 1, by)
+		x.SoftBreak(x.at(), keyK, 1, by)
 		x.Release(x.at(), keyK, 1)
 		x.wantEnded("1 broken by " + want)
 	}
@@ -63,17 +63,17 @@ func TestTheNameOfASoftBreakFitsAChange(t *testing.T) {
 func TestAHardBreakAfterASoftOneHasItsOwnName(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
-	x.Revoke(x.at(), keyK, 1, "ann")
-	x.BreakBy(x.at(), keyK, 1, "bob")
+	x.SoftBreak(x.at(), keyK, 1, "ann")
+	x.Break(x.at(), keyK, 1, "bob")
 	x.wantEnded("1 broken by bob")
 }
 
 func TestASoftBreakEndsARecordAtOnce(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
-	x.Finish(x.at(), 1, keyK, 1, time.Hour, "done")
+	x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, time.Hour, "done")
 	x.ask(Acquire{Session: 2})
-	_, next := x.Revoke(x.at(), keyK, 1, "ann")
+	_, next := x.SoftBreak(x.at(), keyK, 1, "ann")
 	wantEqual(t, "the next token", next, 2)
 	x.wantEnded("1 finished", "1 broken by ann")
 }
@@ -81,9 +81,9 @@ func TestASoftBreakEndsARecordAtOnce(t *testing.T) {
 func TestAHolderMayFinishAfterASoftBreak(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1})
-	x.Revoke(x.at(), keyK, 1, "ann")
-	x.Finish(x.at(), 1, keyK, 1, time.Hour, "done")
-	wantEqual(t, "operators see a break", x.holder().Revoked, false)
+	x.SoftBreak(x.at(), keyK, 1, "ann")
+	x.Finish(x.at(), Keeper{Session: 1}, keyK, 1, time.Hour, "done")
+	wantEqual(t, "operators see a break", x.holder().SoftBroken, false)
 	x.pass(time.Hour)
 	x.wantEnded("1 finished")
 }
@@ -92,7 +92,7 @@ func TestAHolderMayFinishAfterASoftBreak(t *testing.T) {
 func TestASoftBrokenGrantIsNotUndone(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1, Nonce: named("n")})
-	x.Revoke(x.at(), keyK, 1, "ann")
+	x.SoftBreak(x.at(), keyK, 1, "ann")
 	x.Undo(x.at(), 1, keyK, 1, Place{until: Never})
 	x.wantLeft(30 * sec)
 }

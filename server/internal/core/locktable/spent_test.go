@@ -150,7 +150,7 @@ func TestReleasesAreRememberedOnlyForPeers(t *testing.T) {
 		cfg.Record = replicated
 		s, key := New(cfg), []byte("k")
 		s.Shared(0, 0)
-		s.Acquire(0, Acquire{Session: 1, Key: key})
+		s.Acquire(0, &Acquire{Session: 1, Key: key}, Refusals{})
 		s.Changes()
 		s.Release(0, key, s.Effects()[0].Token)
 		if (s.finished.n > 0) != replicated {

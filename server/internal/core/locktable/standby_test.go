@@ -31,7 +31,7 @@ func TestFollowingTwiceChangesNothing(t *testing.T) {
 	x.Follow(x.at())
 	x.late(10 * sec)
 	x.Follow(x.at())
-	rows, _ := x.SnapshotSince(0).Next(x.at(), 10, nil)
+	rows, _ := x.SnapshotForMerge(x.standbySince, 0, false).Next(x.at(), 10, nil)
 	wantEqual(t, "the lease", rows[len(rows)-1].Lease, 30*sec)
 }
 
@@ -59,16 +59,16 @@ func TestOnlyTestBuildsPanicAtACallInTheWrongRole(t *testing.T) {
 		call(s)
 	}
 	for name, call := range map[string]func(s *Shard){
-		"Acquire":     func(s *Shard) { s.Acquire(0, Acquire{Key: keyK}) },
+		"Acquire":     func(s *Shard) { s.Acquire(0, &Acquire{Key: keyK}, Refusals{}) },
 		"Release":     func(s *Shard) { s.Release(0, keyK, 1) },
-		"Keep":        func(s *Shard) { s.Keep(0, 1, keyK, 1, 0) },
+		"Keep":        func(s *Shard) { s.Keep(0, Keeper{Session: 1}, keyK, 1, 0) },
 		"Cancel":      func(s *Shard) { s.Cancel(0, keyK, named("n")) },
-		"Finish":      func(s *Shard) { s.Finish(0, 1, keyK, 1, 0, "done") },
-		"Untie":       func(s *Shard) { s.Untie(0, keyK, 1) },
+		"Finish":      func(s *Shard) { s.Finish(0, Keeper{Session: 1}, keyK, 1, 0, "done") },
+		"Untie":       func(s *Shard) { s.Untie(0, nil, keyK, 1) },
 		"Exit":        func(s *Shard) { s.Exit(0, Tie{}, 0, always) },
 		"ExitResumed": func(s *Shard) { s.ExitResumed(0, keyK, 1, ann, 0) },
-		"Revoke":      func(s *Shard) { s.Revoke(0, keyK, 1, "") },
-		"Watch":       func(s *Shard) { s.Watch(0, Watch{Key: keyK}) },
+		"SoftBreak":   func(s *Shard) { s.SoftBreak(0, keyK, 1, "") },
+		"Watch":       func(s *Shard) { s.Watch(0, &Watch{Key: keyK}, Refusals{}) },
 		"Serve":       func(s *Shard) { s.Serve(0) },
 	} {
 		wantPanic(name, true, call)

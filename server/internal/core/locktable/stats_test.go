@@ -20,8 +20,8 @@ func TestTimeoutsAndRepeatsAreCountedByTheirKind(t *testing.T) {
 	x.Cancel(x.at(), keyK, named("detached")) // nobody gets a reply
 	wantEqual(t, "cancelled waiters", x.Stats().TimedOut[ByCancel], 1)
 
-	x.Refuse(x.at(), 4, 0, keyK, protocol.CodeBadRequest)
-	x.TimeOut(x.at(), 4, 0, keyK)
+	x.Answer(x.at(), &Acquire{Session: 4, Tag: 0, Key: keyK}, Refused, protocol.CodeBadRequest)
+	x.Answer(x.at(), &Acquire{Session: 4, Tag: 0, Key: keyK}, TimedOut, 0)
 	wantEqual(t, "timeouts before the table", x.Stats().TimedOut[AtLimit], 1)
 	x.ask(Acquire{Session: 5, Wait: sec})
 	x.Follow(x.at())

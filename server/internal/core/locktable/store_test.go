@@ -104,7 +104,7 @@ func TestNoncesOfEachLength(t *testing.T) {
 	for n := range protocol.MaxNonce {
 		nonce := MakeNonce(append(bytes.Repeat([]byte("n"), n), 'a'))
 		other := MakeNonce(append(bytes.Repeat([]byte("n"), n), 'b'))
-		s.Acquire(0, Acquire{Session: 1, Key: key, Nonce: nonce})
+		s.Acquire(0, &Acquire{Session: 1, Key: key, Nonce: nonce}, Refusals{})
 		token := s.Effects()[0].Token
 		id := s.idOf(&s.peek(key).first)
 		if !s.matches(id, &nonce) || s.matches(id, &other) {
@@ -125,7 +125,7 @@ func TestMemoryComesBack(t *testing.T) {
 	for _, length := range []int{10, 100, protocol.MaxKey} {
 		for i := range n {
 			key := fmt.Appendf(nil, "%0*d", length, i)
-			s.Acquire(now, Acquire{Session: 1, Key: key, Nonce: nonceOf(i), Value: string(key[length-8:]), Owner: NewOwner("", 0, "c")})
+			s.Acquire(now, &Acquire{Session: 1, Key: key, Nonce: nonceOf(i), Value: string(key[length-8:]), Owner: NewOwner("", 0, "c")}, Refusals{})
 			s.Effects()
 		}
 		peak = int64(heapInUse()) - before

@@ -104,7 +104,7 @@ func (x *table) ask(a Acquire) {
 	if a.Key == nil {
 		a.Key = keyK
 	}
-	x.AcquireUnless(x.at(), &a, Refusals{})
+	x.Acquire(x.at(), &a, Refusals{})
 }
 
 // take is ask for an acquire that must be granted at once.
@@ -116,7 +116,7 @@ func (x *table) take(a Acquire) {
 
 // keepAs renews a grant of k for the default lease.
 func (x *table) keepAs(o *Owner, token uint64) bool {
-	_, held := x.KeepAs(x.at(), Keeper{Session: 9, Owner: o, Unties: true}, keyK, token, 0)
+	_, held := x.Keep(x.at(), Keeper{Session: 9, Owner: o}, keyK, token, 0)
 	return held
 }
 

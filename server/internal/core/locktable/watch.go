@@ -19,9 +19,6 @@ type Watch struct {
 	Wait    time.Duration // for another one; 0: no limit; negative: don't wait
 
 	Owner *Owner // may be nil
-
-	// Only Shard.Watch reads these flags. They are like MayQueue and NoQuotaToWait of Acquire.
-	MayWait, NoQuotaToWait bool
 }
 
 // Sighting is the reply to one Watch. Those for the same session and key come in the order of
@@ -217,9 +214,9 @@ func (ws *watchers) first(standby bool) *watcher {
 	return nil
 }
 
-// WatchUnless tells the holder of a key. It causes exactly one sighting, now or later, unless its
+// Watch tells the holder of a key. It causes exactly one sighting, now or later, unless its
 // session is dropped first.
-func (s *Shard) WatchUnless(now Time, w *Watch, unless Refusals) {
+func (s *Shard) Watch(now Time, w *Watch, unless Refusals) {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {

@@ -31,6 +31,7 @@ func TestWatchers(t *testing.T) {
 		Watch
 		until   Time
 		changed bool
+		mayWait bool
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		s := valueShard(0)
@@ -57,7 +58,7 @@ func TestWatchers(t *testing.T) {
 				switch {
 				case forced:
 				case v.Code == protocol.CodeQueueFull:
-					if p.MayWait || p.Wait < 0 || p.changed {
+					if p.mayWait || p.Wait < 0 || p.changed {
 						t.Fatalf("%+v was refused", p)
 					}
 				case v.Token != h.Token || v.Value != h.Value || v.Holders != len(s.Holders(p.Key, 99)) || (v.Kind == Seen) != (h.Token != 0):
@@ -71,25 +72,26 @@ func TestWatchers(t *testing.T) {
 			switch k := key(); rapid.IntRange(0, 9).Draw(t, "op") {
 			case 0, 1:
 				tag++
-				s.Acquire(now, Acquire{
-					Session: session(), Key: k, Wait: genWait.Draw(t, "wait"), Lease: 100 * ms, MayQueue: true,
+				s.Acquire(now, &Acquire{
+					Session: session(), Key: k, Wait: genWait.Draw(t, "wait"), Lease: 100 * ms,
 					Share: rapid.SampledFrom([]uint16{0, 3}).Draw(t, "share"), Value: fmt.Sprint(tag),
-				})
+				}, Refusals{})
+
 			case 2:
 				s.Release(now, k, holder(k).Token+uint64(rapid.IntRange(0, 1).Draw(t, "other")))
 			case 3:
-				s.Finish(now, session(), k, holder(k).Token, 100*ms, "done")
+				s.Finish(now, Keeper{Session: session()}, k, holder(k).Token, 100*ms, "done")
 			case 4, 5, 6:
 				tag++
-				p := &pending{until: Never, Watch: Watch{
-					Session: session(), Tag: tag, Key: k, Wait: genWait.Draw(t, "wait"), MayWait: tag%7 != 0,
+				p := &pending{until: Never, mayWait: tag%7 != 0, Watch: Watch{
+					Session: session(), Tag: tag, Key: k, Wait: genWait.Draw(t, "wait"),
 					Token: rapid.SampledFrom([]uint64{holder(k).Token, holder(k).Token, 0, 1}).Draw(t, "token"),
 				}}
 				if p.Wait != 0 {
 					p.until = now + Time(p.Wait)
 				}
 				waiting = append(waiting, p)
-				s.Watch(now, p.Watch)
+				s.Watch(now, &p.Watch, unlessWaiting(p.mayWait))
 			case 7:
 				gone := session()
 				waiting = slices.DeleteFunc(waiting, func(p *pending) bool { return p.Session == gone })
@@ -116,8 +118,8 @@ func TestWatchers(t *testing.T) {
 
 func TestWatchersOfAStandby(t *testing.T) {
 	s, key := valueShard(0), []byte("k")
-	s.Watch(0, Watch{Session: 1, Key: key, MayWait: true})
-	s.Watch(0, Watch{Session: 2, Key: key, Wait: ms, MayWait: true})
+	s.Watch(0, &Watch{Session: 1, Key: key}, Refusals{})
+	s.Watch(0, &Watch{Session: 2, Key: key, Wait: ms}, Refusals{})
 	s.Follow(0)
 	staged := valueShard(0)
 	staged.Follow(0)
@@ -140,18 +142,18 @@ func TestRecordsAreMerged(t *testing.T) {
 		for finished := range 2 {
 			key, sides := []byte("k"), [2]*Shard{valueShard(0), valueShard(100)}
 			sides[1].Follow(0)
-			sides[0].Acquire(0, Acquire{Session: 1, Key: key, Lease: 100 * ms, Share: share, Value: "running"})
+			sides[0].Acquire(0, &Acquire{Session: 1, Key: key, Lease: 100 * ms, Share: share, Value: "running"}, Refusals{})
 			sides[1].Apply(0, &sides[0].Changes()[0])
 			sides[0].Effects()
 			sides[1].Promote(0, 0)
-			if _, ok := sides[finished].Finish(0, 1, key, 1, 50*ms, "done"); !ok {
+			if _, ok := sides[finished].Finish(0, Keeper{Session: 1}, key, 1, 50*ms, "done"); !ok {
 				t.Fatal("the grant is not held")
 			}
 			for _, s := range sides {
 				discard(s)
 				s.Follow(0)
 			}
-			rows, _ := sides[1].SnapshotSince(0).Next(0, 100, nil)
+			rows, _ := sides[1].SnapshotForMerge(sides[1].standbySince, 0, false).Next(0, 100, nil)
 			for i := range rows {
 				sides[0].Merge(0, &rows[i])
 				discard(sides[0])
@@ -167,9 +169,9 @@ func TestRecordsAreMerged(t *testing.T) {
 // The end of a record is no expired lease, which operators are alerted to.
 func TestARecordEndsAsPlanned(t *testing.T) {
 	s, key := valueShard(0), []byte("k")
-	s.Acquire(0, Acquire{Session: 1, Key: key})
+	s.Acquire(0, &Acquire{Session: 1, Key: key}, Refusals{})
 	discard(s)
-	if lease, _ := s.Finish(Time(ms), 1, key, 1, time.Hour, "done"); lease != 130*ms {
+	if lease, _ := s.Finish(Time(ms), Keeper{Session: 1}, key, 1, time.Hour, "done"); lease != 130*ms {
 		t.Errorf("the lease is %v, want a twelfth more than the maximum", lease)
 	}
 	discard(s)
@@ -197,11 +199,11 @@ func TestAMergeReportsWhatIsLost(t *testing.T) {
 			var lost []Ending
 			ours.OnEnd(func(e *Ending) { lost = append(lost, *e) })
 			for s, share := range map[*Shard]uint16{ours: 0, theirs: share} {
-				s.Acquire(0, Acquire{Session: 1, Key: key, Share: share, Owner: NewOwner("a", 0, "c")})
+				s.Acquire(0, &Acquire{Session: 1, Key: key, Share: share, Owner: NewOwner("a", 0, "c")}, Refusals{})
 				discard(s)
 				s.Follow(0)
 			}
-			rows, _ := theirs.SnapshotSince(0).Next(0, 100, nil)
+			rows, _ := theirs.SnapshotForMerge(theirs.standbySince, 0, false).Next(0, 100, nil)
 			for i := range rows {
 				ours.Merge(0, &rows[i])
 				discard(ours)
@@ -216,7 +218,7 @@ func TestAMergeReportsWhatIsLost(t *testing.T) {
 
 // watch makes a session wait for another holder of k.
 func (x *table) watch(session Session, o *Owner) {
-	x.WatchUnless(x.at(), &Watch{Session: session, Key: keyK, Token: x.holder().Token, Owner: o}, Refusals{})
+	x.Watch(x.at(), &Watch{Session: session, Key: keyK, Token: x.holder().Token, Owner: o}, Refusals{})
 }
 
 func TestWatchersAreAnsweredInPortions(t *testing.T) {

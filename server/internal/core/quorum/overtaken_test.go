@@ -105,7 +105,7 @@ type step func(*locktable.Shard)
 func acquire(nonce string, share uint16, value string) step {
 	return func(s *locktable.Shard) {
 		a := locktable.Acquire{Session: 1, Key: testKey, Nonce: locktable.MakeNonce([]byte(nonce)), Share: share, Value: value}
-		s.AcquireUnless(0, &a, locktable.Refusals{})
+		s.Acquire(0, &a, locktable.Refusals{})
 	}
 }
 
@@ -121,12 +121,14 @@ func cancel(nonce string) step {
 }
 
 func keep(lease time.Duration) step {
-	return func(s *locktable.Shard) { s.Keep(0, 1, testKey, 1, lease) }
+	return func(s *locktable.Shard) { s.Keep(0, locktable.Keeper{Session: 1}, testKey, 1, lease) }
 }
 
-func finish(s *locktable.Shard)    { s.Finish(0, 1, testKey, 1, 2*time.Hour, "done") }
-func untie(s *locktable.Shard)     { s.Untie(0, testKey, 1) }
-func softBreak(s *locktable.Shard) { s.Revoke(0, testKey, 1, "operator") }
+func finish(s *locktable.Shard) {
+	s.Finish(0, locktable.Keeper{Session: 1}, testKey, 1, 2*time.Hour, "done")
+}
+func untie(s *locktable.Shard)     { s.Untie(0, nil, testKey, 1) }
+func softBreak(s *locktable.Shard) { s.SoftBreak(0, testKey, 1, "operator") }
 func undo(s *locktable.Shard)      { s.Undo(0, 1, testKey, 1, locktable.Place{}) }
 
 // overtakings has the steps before the rows are read, and those that overtake the rows.

@@ -80,10 +80,10 @@ var fieldsOf = [256]fields{
 	wireWithValue | locktable.GrantMade:    grantFields | hasValue | hasRecord,
 	wireWithValue | locktable.WaiterQueued: waiterFields | hasValue,
 
-	wireWithOwner | locktable.GrantMade:    grantFields | hasOwner | hasWaited,
-	wireWithOwner | locktable.WaiterQueued: waiterFields | hasOwner,
-	wireWithOwner | locktable.GrantEnded:   hasKey | hasToken | hasExpired | hasOwner | hasHow,
-	wireWithOwner | locktable.GrantRevoked: hasKey | hasToken | hasOwner,
+	wireWithOwner | locktable.GrantMade:       grantFields | hasOwner | hasWaited,
+	wireWithOwner | locktable.WaiterQueued:    waiterFields | hasOwner,
+	wireWithOwner | locktable.GrantEnded:      hasKey | hasToken | hasExpired | hasOwner | hasHow,
+	wireWithOwner | locktable.GrantSoftBroken: hasKey | hasToken | hasOwner,
 
 	wireWithOwner | wireWithValue | locktable.GrantMade:    grantFields | hasValue | hasRecord | hasOwner | hasWaited,
 	wireWithOwner | wireWithValue | locktable.WaiterQueued: waiterFields | hasValue | hasOwner,

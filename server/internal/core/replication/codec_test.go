@@ -194,7 +194,7 @@ func TestAppendRecordPanics(t *testing.T) {
 		"no kind":                {},
 		"an unknown kind":        {Kind: EpochTaken + 1},
 		"no kind of change":      {Kind: TableChange},
-		"an unknown change":      change(locktable.Change{Kind: locktable.GrantRevoked + 1}),
+		"an unknown change":      change(locktable.Change{Kind: locktable.GrantSoftBroken + 1}),
 		"a key that is too long": change(locktable.Change{Kind: locktable.GrantEnded, Key: make([]byte, 256), Token: 1}),
 	} {
 		func() {

@@ -176,12 +176,13 @@ func (s *server) step() {
 			n = drawNonce()
 		}
 		s.tags++
-		sp.Acquire(now, locktable.Acquire{
-			Session: session, Tag: s.tags, Key: key, Nonce: n, MayQueue: true,
+		sp.Acquire(now, &locktable.Acquire{
+			Session: session, Tag: s.tags, Key: key, Nonce: n,
 			Wait:  rapid.SampledFrom([]time.Duration{-1, 0, 0, 2 * ms, 20 * ms}).Draw(t, "wait"),
 			Lease: rapid.SampledFrom([]time.Duration{0, ms, 10 * ms}).Draw(t, "lease"),
 			Share: rapid.SampledFrom([]uint16{0, 0, 2, protocol.AnyShare}).Draw(t, "share"),
-		})
+		}, locktable.Refusals{})
+
 	case 6, 7:
 		if len(s.granted) == 0 {
 			return
@@ -192,7 +193,7 @@ func (s *server) step() {
 		case 0, 1:
 			sp.Release(now, key, g.token)
 		case 2:
-			sp.Keep(now, g.session, key, g.token, 8*ms)
+			sp.Keep(now, locktable.Keeper{Session: g.session}, key, g.token, 8*ms)
 		case 3:
 			sp.Undo(now, g.session, key, g.token, g.position)
 		}
@@ -318,7 +319,7 @@ func TestSource(t *testing.T) {
 	for i := range keys {
 		key := fmt.Appendf(nil, "%s%04d", strings.Repeat("k", i%240), i)
 		sp := n.shardOf(key)
-		sp.Acquire(0, locktable.Acquire{Session: 1, Key: key, Nonce: nonce("n")})
+		sp.Acquire(0, &locktable.Acquire{Session: 1, Key: key, Nonce: nonce("n")}, locktable.Refusals{})
 		sp.Effects()
 		log.AppendChanges(sp.Changes())
 	}

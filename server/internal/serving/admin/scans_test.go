@@ -19,7 +19,7 @@ func TestNobodyWhoPollsWaitsForALargeTable(t *testing.T) {
 		time.Sleep(time.Second)
 		s.cfg.Node.Table().With(0, func(shard *locktable.Shard) { // only their number matters
 			for i := range 50_000 {
-				shard.Acquire(locktable.Time(time.Second), locktable.Acquire{Key: fmt.Append(nil, "z/", i), Lease: time.Hour})
+				shard.Acquire(locktable.Time(time.Second), &locktable.Acquire{Key: fmt.Append(nil, "z/", i), Lease: time.Hour}, locktable.Refusals{})
 				shard.Effects()
 			}
 		})

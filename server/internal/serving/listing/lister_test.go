@@ -70,7 +70,7 @@ func (t *testTable) change(key string, f func(s *locktable.Shard, key []byte)) {
 func (t *testTable) ask(key string, a locktable.Acquire) {
 	t.change(key, func(s *locktable.Shard, key []byte) {
 		a.Session, a.Key = 1, key
-		s.AcquireUnless(t.Now(), &a, locktable.Refusals{})
+		s.Acquire(t.Now(), &a, locktable.Refusals{})
 	})
 }
 
@@ -86,7 +86,7 @@ func (t *testTable) release(key string) {
 
 func (t *testTable) finish(key string) {
 	t.change(key, func(s *locktable.Shard, key []byte) {
-		s.Finish(t.Now(), 1, key, s.Holders(key, 1)[0].Token, time.Hour, "")
+		s.Finish(t.Now(), locktable.Keeper{Session: 1}, key, s.Holders(key, 1)[0].Token, time.Hour, "")
 	})
 }
 

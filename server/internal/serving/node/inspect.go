@@ -62,7 +62,7 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 	}
 	k := Key{Key: key, Holders: h.Holders, Waiting: h.Waiting}
 	for i, h := range holders {
-		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session, h.Owner), Share: h.Share, Value: h.Value, Record: h.Record, Breaking: h.Revoked}
+		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session, h.Owner), Share: h.Share, Value: h.Value, Record: h.Record, Breaking: h.SoftBroken}
 		if h.Owner != nil {
 			g.Account = h.Owner.Account
 		}

@@ -13,7 +13,7 @@ import (
 
 func hold(n *Node, key string) {
 	n.Table().With(n.shardOf(locktable.HashKey([]byte(key))), func(s *locktable.Shard) {
-		s.Acquire(n.now(), locktable.Acquire{Key: []byte(key), Lease: time.Hour})
+		s.Acquire(n.now(), &locktable.Acquire{Key: []byte(key), Lease: time.Hour}, locktable.Refusals{})
 		s.Effects()
 	})
 }
