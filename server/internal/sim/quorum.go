@@ -27,7 +27,7 @@ type voter struct {
 // openLog reads the log of a node.
 func (n *node) openLog() (*wal.Log, quorum.State) {
 	loader := quorum.Loader{Tail: n.s.plan.tail, Newest: n.speaks()}
-	log, err := wal.OpenEach(n.disk.files, loader.Add, func() error { return nil })
+	log, err := wal.Open(n.disk.files, writeAhead, loader.Add, func() error { return nil })
 	n.must(err)
 	state, err := loader.State()
 	n.must(err)
@@ -57,7 +57,6 @@ func (p *process) newVoter(cfg cluster.Config) contract.Member {
 	}
 	self, _ := cfg.Peers.Index(cfg.Self)
 	n.must(state.Check(cfg.Peers, self))
-	n.must(log.WriteAhead(writeAhead))
 	p.wal, p.quorum = log, quorum.New(quorum.Config{
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,

@@ -185,13 +185,10 @@ func TestRestoredDiskBesideLaggingNode(t *testing.T) {
 // stored returns the cluster version that a release needs to read the node's disk.
 func (n *node) stored(t *testing.T) int {
 	t.Helper()
-	_, batches, err := wal.Open(n.disk.files.Clone())
+	loader := quorum.Loader{Newest: n.speaks()}
+	err := wal.Read(n.disk.files, loader.Add)
 	if err != nil {
 		t.Fatal(err)
-	}
-	loader := quorum.Loader{Newest: n.speaks()}
-	for _, batch := range batches {
-		loader.Add(batch)
 	}
 	state, err := loader.State()
 	if err != nil {

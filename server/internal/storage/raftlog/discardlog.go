@@ -45,7 +45,7 @@ func Discard(stateDir string) (kept string, err error) {
 	// The mark goes last: until then no node starts with what is left.
 	err = errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
 	if err == nil {
-		// For a first start by an older release. On a full disk, the discard has still succeeded.
+		// On a full disk, the discard has still succeeded.
 		_ = expectNewLog(stateDir)
 	}
 	return kept, err

@@ -4,7 +4,7 @@
 //   - open.go: opening the log at a start, and the errors of a damaged one
 //   - newlog.go: how a new log is told from one that has lost its data
 //   - files.go: where the files are
-//   - migration.go: moving them from where release aa8c2a8 has them
+//   - migration.go: moving them from where earlier releases began each log
 //   - volume.go: moving them to a volume of their own
 //   - writer.go: the goroutine that writes and reads the log
 //   - lostfiles.go: files that are removed or cut while the node runs

@@ -17,7 +17,7 @@ import (
 // locations are those of segments, the oldest first.
 var locations = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, newSuffix}, {newDir, newSuffix}}
 
-// files is the wal.RandomFS of a state directory. It gives each segment the name that package wal
+// files is the wal.FS of a state directory. It gives each segment the name that package wal
 // expects, wherever the file is.
 type files struct {
 	stateDir string
@@ -109,29 +109,14 @@ func (f *files) ReadAt(name string, b []byte, offset int64) (int, error) {
 }
 
 func (f *files) Open(name string, size int64) (wal.File, error) {
-	dir, file, err := f.locate(name)
-	if err != nil {
-		return nil, err
-	}
-	return dir.Open(file, size)
-}
-
-func (f *files) OpenRandom(name string, size int64) (wal.RandomFile, error) {
-	dir, file, err := f.locate(name)
-	if err != nil {
-		return nil, err
-	}
-	return dir.OpenRandom(file, size)
-}
-
-// locate returns where a segment is, or is about to be.
-func (f *files) locate(name string) (dir wal.Dir, file string, err error) {
 	path := f.path(name)
-	if err := makeDir(filepath.Dir(path)); err != nil {
-		return "", "", err
+	dir := filepath.Dir(path)
+	err := makeDir(dir)
+	if err != nil {
+		return nil, err
 	}
 	f.paths[name] = path
-	return wal.Dir(filepath.Dir(path)), filepath.Base(path), nil
+	return wal.Dir(dir).Open(filepath.Base(path), size)
 }
 
 func exists(path string) bool {

@@ -18,9 +18,6 @@ const (
 
 	// signpost is a directory with the name of a segment, which earlier releases left behind when they moved the log.
 	signpost = "ffffffffffffffff" + oldSuffix
-
-	// writeAhead is how much the log's last file grows at once. Only those writes wait for the file system's journal.
-	writeAhead = 256 << 10
 )
 
 // home returns the directory for the log's files.
@@ -34,16 +31,16 @@ func home(stateDir string) string {
 	return dir
 }
 
-// migrate brings the files of an earlier release to today's form.
+// migrate moves a log that an earlier release has left in log/*.log.
 func (l *Log) migrate(logger *slog.Logger) error {
-	if !l.files.moved() {
-		err := l.wal.Reopen(l.files.move)
-		if err != nil {
-			return err
-		}
+	if l.files.moved() {
+		return nil
+	}
+	err := l.wal.Reopen(l.files.move)
+	if err == nil {
 		logger.Info("moved the Raft log to its permanent location", slog.String("dir", l.files.dir))
 	}
-	return l.wal.WriteAhead(writeAhead)
+	return err
 }
 
 // moved reports whether all segments have their new names.

@@ -13,6 +13,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/quorum"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
 )
 
 // stateOnDisk is a state directory that a test takes through the life of a node.
@@ -104,13 +105,11 @@ func TestACrashWhileALogIsCreated(t *testing.T) {
 		return func(s stateOnDisk) { s.must(os.WriteFile(s.path(firstSegment), content, 0o600)) }
 	}
 	batch := func() []byte {
-		dir := t.TempDir()
-		l, _, err := wal.Open(wal.Dir(dir))
+		disk := waltest.New()
+		l, err := wal.Open(disk, writeAhead, nil, func() error { return nil })
 		stateOnDisk{t: t}.must(err)
 		stateOnDisk{t: t}.must(errors.Join(l.Append(0, quorum.AppendID(nil, quorum.NewID(0, 7))), l.Close()))
-		content, err := os.ReadFile(filepath.Join(dir, "0000000000000000.log"))
-		stateOnDisk{t: t}.must(err)
-		return content
+		return disk.Files()["0000000000000000.log"]
 	}()
 	left := map[string]func(s stateOnDisk){
 		"only the directory": func(s stateOnDisk) { s.must(os.Remove(s.path(firstSegment))) },

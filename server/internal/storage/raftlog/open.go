@@ -20,6 +20,9 @@ import (
 // ErrSettings says that a state directory can't be used with the settings: the next start would fail too.
 var ErrSettings = errors.New("the settings don't fit the state directory")
 
+// writeAhead is how much the log's last file grows at once. Only those writes wait for the file system's journal.
+const writeAhead = 256 << 10
+
 var errLostEnd = errors.New("it ends before its last write")
 
 // Config says whose log is opened.
@@ -173,7 +176,7 @@ func read(stateDir, remedy string) (*Log, error) {
 	}
 	if err == nil {
 		var loader quorum.Loader
-		l.wal, err = wal.OpenEach(l.files, loader.Add, func() error {
+		l.wal, err = wal.Open(l.files, writeAhead, loader.Add, func() error {
 			l.state, unreadable = loader.State()
 			return unreadable
 		})
@@ -200,7 +203,7 @@ func RefuseLater(stateDir string) error {
 		return nil
 	}
 	var loader quorum.Loader
-	_ = wal.ReadEach(f, loader.Add)
+	_ = wal.Read(f, loader.Add)
 	_, err = loader.State()
 	if errors.As(err, new(*versions.LaterError)) {
 		return fmt.Errorf("%s: %w", f.dir, err)

@@ -28,8 +28,7 @@ const partialCopy = "partial-copy"
 // hasVolume reports whether the log of a state directory has a volume of its own.
 func hasVolume(stateDir string) bool { return disk.IsMounted(filepath.Join(stateDir, newDir)) }
 
-// checkVolume refuses a volume that the process can't use. A node would otherwise join its cluster, and fail when
-// it moves the log. A discard would overlook the files.
+// checkVolume refuses a volume that the process can't use. A discard would overlook the files.
 func checkVolume(stateDir string) error {
 	if !hasVolume(stateDir) {
 		return nil

@@ -2,7 +2,6 @@ package wal
 
 import (
 	"errors"
-	"io"
 )
 
 // The sync of a file that has grown also waits for the file system's journal. So the last segment can have
@@ -12,50 +11,18 @@ import (
 // zeroed never looks like unused space. No four bytes of the text are the length of a batch.
 const filler = "unused by stile\n"
 
-// RandomFS is a MarkedFS whose files can be read and written at any offset.
-type RandomFS interface {
-	MarkedFS
-	// ReadAt is that of io.ReaderAt.
-	ReadAt(name string, b []byte, offset int64) (int, error)
-	// OpenRandom is Open for a file that is written at offsets.
-	OpenRandom(name string, size int64) (RandomFile, error)
-}
-
-// RandomFile is a file that is written at offsets.
-type RandomFile interface {
-	io.WriterAt
-	Size() (int64, error)
-	Truncate(size int64) error
-	// Sync makes the data and the size durable. It need not do that for the file's times.
-	Sync() error
-	Close() error
-}
-
-// WriteAhead has the log extend its last file by that many bytes whenever a batch does not fit. The log
-// must be on a RandomFS. A file loses its unused space when it is closed.
-func (l *Log) WriteAhead(bytes int) error {
-	if _, ok := l.fs.(RandomFS); !ok || bytes < 1 {
-		return errors.New("writing ahead needs a RandomFS, and at least one byte")
-	}
-	l.ahead = int64(bytes)
-	return l.Reopen(func() error { return nil })
-}
-
 // openFile opens a segment for appending, after cutting it to the size.
-func (l *Log) openFile(s *segment, size int64) (File, error) {
-	if l.ahead == 0 {
-		return l.fs.Open(s.name(), size)
-	}
-	file, err := l.fs.(RandomFS).OpenRandom(s.name(), size)
+func (l *Log) openFile(s *segment, size int64) (*aheadFile, error) {
+	file, err := l.fs.Open(s.name(), size)
 	if err != nil {
 		return nil, err
 	}
 	return &aheadFile{file: file, segment: s, step: l.ahead}, nil
 }
 
-// aheadFile is the File of a segment with unused space.
+// aheadFile appends to a segment with unused space.
 type aheadFile struct {
-	file    RandomFile
+	file    File
 	segment *segment
 	step    int64
 	unsure  bool // a write is not known to be on the disk

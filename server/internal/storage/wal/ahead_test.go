@@ -20,11 +20,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
+func openWith(t *testing.T, disk wal.FS, ahead int64) (l *wal.Log, batches []string) {
+	t.Helper()
+	l, err := wal.Open(disk, ahead, func(b []byte) { batches = append(batches, string(b)) }, func() error { return nil })
+	must(t, err)
+	return l, batches
+}
+
 // withSpace returns a log with six batches and unused space, and where the batches end.
 func withSpace(t *testing.T) (disk *waltest.Disk, l *wal.Log, end int) {
 	disk = waltest.New()
-	l, _ = openMarked(t, disk)
-	must(t, l.WriteAhead(200))
+	l, _ = open(t, disk)
 	appendAll(t, l, 10, 16)
 	return disk, l, bytes.LastIndex(disk.Files()[first], []byte("batch 15")) + len("batch 15")
 }
@@ -36,9 +42,9 @@ func TestUnusedSpace(t *testing.T) {
 	if now := len(disk.Files()[first]); now != size || l.Size() != int64(size) || l.Check() != nil {
 		t.Errorf("the file has grown from %d to %d bytes; Size is %d, and Check says %v", size, now, l.Size(), l.Check())
 	}
-	again, batches := openMarked(t, disk.Clone())
-	if again.Lost() || again.Truncated() > 0 || !slices.Equal(texts(batches), written(10, 17)) {
-		t.Errorf("after a kill: %q, lost: %t, %d bytes truncated", texts(batches), again.Lost(), again.Truncated())
+	again, batches := open(t, disk.Clone())
+	if again.Lost() || again.Truncated() > 0 || !slices.Equal(batches, written(10, 17)) {
+		t.Errorf("after a kill: %q, lost: %t, %d bytes truncated", batches, again.Lost(), again.Truncated())
 	}
 	must(t, l.Close())
 	if got, want := len(disk.Files()[first]), end+16+len("batch 16"); got != want {
@@ -67,13 +73,13 @@ func TestLostEndBeforeUnusedSpace(t *testing.T) {
 		} {
 			disk := whole.Clone()
 			disk.Put(first, c.data)
-			unmarked := disk.Clone()
+			unmarked := withoutMark(disk)
 			for start := range 2 {
-				if l, _, err := wal.OpenMarked(disk, nil); err == nil && !l.Lost() {
+				if l, _, err := tryOpen(disk); err == nil && !l.Lost() {
 					t.Errorf("%s at %d: start %d finds nothing wrong", name, at, start+1)
 				}
 			}
-			if l, _, err := wal.Open(unmarked); !c.needsMark && err == nil && l.Truncated() == 0 {
+			if l, _, err := tryOpen(unmarked); !c.needsMark && err == nil && l.Truncated() == 0 {
 				t.Errorf("%s at %d passes for unused space", name, at)
 			}
 		}
@@ -88,7 +94,7 @@ func TestLostWriteInTheMiddle(t *testing.T) {
 		appendAll(t, l, 16, 17)
 		must(t, l.Append(17, last))
 		copy(disk.Files()[first][end:], before[end:end+16+len("batch 16")])
-		if _, _, err := wal.Open(disk); !errors.As(err, new(*wal.CorruptError)) {
+		if _, _, err := tryOpen(disk); !errors.As(err, new(*wal.CorruptError)) {
 			t.Errorf("with a last batch of %d bytes: %v", len(last), err)
 		}
 	}
@@ -115,10 +121,9 @@ func TestCutIsNoticedAfterWrites(t *testing.T) {
 func TestCrashesWithUnusedSpace(t *testing.T) {
 	for seed := range uint64(300) {
 		rng, disk := rand.New(rand.NewPCG(seed, 4)), waltest.New()
-		l, _ := openMarked(t, disk)
+		l, _ := open(t, disk)
 		appendAll(t, l, 10, 11)
 		for next, life := 11, 0; life < 10; life++ {
-			must(t, l.WriteAhead(1+rng.IntN(150)))
 			left := rng.IntN(40)
 			disk.Fail = func() error {
 				if left--; left < 0 {
@@ -137,13 +142,13 @@ func TestCrashesWithUnusedSpace(t *testing.T) {
 			}
 			disk.Fail = nil
 			disk.Crash(rng)
-			var batches [][]byte
-			l, batches = openMarked(t, disk)
+			var batches []string
+			l, batches = openWith(t, disk, 1+rng.Int64N(150))
 			if len(batches) > next-10 {
 				next++ // the interrupted write
 			}
-			if l.Lost() || !slices.Equal(texts(batches), written(10, next)) {
-				t.Fatalf("seed %d: lost: %t; got %q, want up to %d", seed, l.Lost(), texts(batches), next-1)
+			if l.Lost() || !slices.Equal(batches, written(10, next)) {
+				t.Fatalf("seed %d: lost: %t; got %q, want up to %d", seed, l.Lost(), batches, next-1)
 			}
 		}
 	}
@@ -153,8 +158,7 @@ func TestCrashesWithUnusedSpace(t *testing.T) {
 func TestFrom(t *testing.T) {
 	const size = 10 << 10
 	rng, disk := rand.New(rand.NewPCG(1, 5)), waltest.New()
-	l, _ := openMarked(t, disk)
-	must(t, l.WriteAhead(3*size))
+	l, _ := openWith(t, disk, 3*size)
 	var indexes []uint64
 	for i, index := 0, uint64(10); i < 60; i++ {
 		index = index + 4 - rng.Uint64N(6)
@@ -164,7 +168,7 @@ func TestFrom(t *testing.T) {
 			must(t, l.Compact(1, []byte("head")))
 		}
 	}
-	reopened, _ := openMarked(t, disk.Clone())
+	reopened, _ := open(t, disk.Clone())
 	for _, l := range []*wal.Log{l, reopened} {
 		for _, index := range indexes {
 			var got []int
@@ -186,7 +190,7 @@ func TestFrom(t *testing.T) {
 		"removed": func(d *waltest.Disk) { must(t, d.Remove(first)) },
 	} {
 		damaged := disk.Clone()
-		l, _ := openMarked(t, damaged)
+		l, _ := open(t, damaged)
 		damage(damaged)
 		if err := l.From(0, func([]byte) bool { return true }); !errors.As(err, new(*wal.CorruptError)) {
 			t.Errorf("a file was %s, and From returns %v", name, err)

@@ -18,19 +18,8 @@ import (
 // It is overwritten after each sync of the log and before Append returns, so it is exact when the
 // process ends. It is not synced each time: after a loss of power it may be as old as its last sync.
 
-// MarkName is the name of the mark in a MarkedFS.
+// MarkName is the name of the mark in an FS.
 const MarkName = "last-write"
-
-// MarkedFS is an FS that can keep a mark.
-type MarkedFS interface {
-	FS
-	// WriteAt overwrites a part of a file. It creates a file that does not exist.
-	WriteAt(name string, data []byte, offset int64) error
-	// SyncFile makes what WriteAt has written durable, and the file itself.
-	SyncFile(name string) error
-	// Size and Read return fs.ErrNotExist for a file that does not exist.
-	Size(name string) (int64, error)
-}
 
 // position is an offset in a segment.
 type position struct {
@@ -65,25 +54,13 @@ func decodeMark(b []byte) (p position) {
 // ErrEmpty says that a log has existed, and nothing is left of it.
 var ErrEmpty = errors.New("its files are missing or empty")
 
-// OpenMarked is Open for a log with a mark. A log without one gets it. If the log has lost its end,
-// it is opened all the same, and Lost says so. If accept is not nil, it sees the batches before anything is
-// written, and its error is returned.
-func OpenMarked(disk MarkedFS, accept func(batches [][]byte) error) (l *Log, batches [][]byte, err error) {
-	l, err = OpenEach(disk, collect(&batches), func() error {
-		if accept == nil {
-			return nil
-		}
-		return accept(batches)
-	})
-	if l == nil {
-		return nil, nil, err
-	}
-	return l, batches, err
-}
-
-// OpenEach is OpenMarked for a log that need not fit into memory. It calls each with every batch, and then
-// accept unless the log is damaged.
-func OpenEach(disk MarkedFS, each func(batch []byte), accept func() error) (*Log, error) {
+// Open reads a log, or begins one in a directory without one. It calls each with the data of every batch. Unless the
+// log is damaged, it then calls accept before it writes anything, and returns its error. A log without a mark gets one.
+// If the log has lost its end, it is opened all the same, and Lost says so.
+//
+// Whenever a batch does not fit into the last file, that file grows by ahead bytes more. It loses its unused space
+// when it is closed.
+func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*Log, error) {
 	mark, err := disk.Read(MarkName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -100,7 +77,7 @@ func OpenEach(disk MarkedFS, each func(batch []byte), accept func() error) (*Log
 	if err := accept(); err != nil {
 		return nil, err
 	}
-	l.marked, l.mark = disk, decodeMark(mark)
+	l.mark, l.ahead = decodeMark(mark), ahead
 	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastBatch) > 0 {
 		// After a failed sync the kernel may keep data in memory that it will never write, and report
 		// later syncs as successful. Only the last write can have failed, so it is done again.
@@ -118,22 +95,19 @@ func OpenEach(disk MarkedFS, each func(batch []byte), accept func() error) (*Log
 }
 
 // Lost reports whether the log ends before its mark: it lacks data that was on the disk. That stays
-// so, also for the next OpenMarked, until the log is written to.
+// so, also for the next Open, until the log is written to.
 func (l *Log) Lost() bool { return l.lost }
 
 func (l *Log) end() position { return position{l.last().number, uint64(l.size)} }
 
 // setMark syncs the mark only if an older one would not be true.
 func (l *Log) setMark(to position) error {
-	if l.marked == nil {
-		return nil
-	}
 	falls := to.less(l.mark)
 	l.mark, l.lost = to, false
-	if err := l.marked.WriteAt(MarkName, to.encode(), 0); err != nil || !falls {
+	if err := l.fs.WriteAt(MarkName, to.encode(), 0); err != nil || !falls {
 		return err
 	}
-	return l.marked.SyncFile(MarkName)
+	return l.fs.SyncFile(MarkName)
 }
 
 // Size is the length of all files.
@@ -144,10 +118,10 @@ func (l *Log) Size() (bytes int64) {
 	return bytes
 }
 
-// Check returns a *CorruptError if a file of a marked log was removed or cut since it was written.
+// Check returns a *CorruptError if a file of the log was removed or cut since it was written.
 func (l *Log) Check() error {
 	for _, s := range l.segments {
-		switch size, err := l.marked.Size(s.name()); {
+		switch size, err := l.fs.Size(s.name()); {
 		case errors.Is(err, fs.ErrNotExist):
 			return &CorruptError{s.name(), 0, "it was removed"}
 		case err != nil:
@@ -167,10 +141,10 @@ func (s *segment) checkSize(size int64) *CorruptError {
 	return s.damage
 }
 
-// Replace writes the batches, each with its index, to a new segment of a marked log, and removes all
+// Replace writes the batches, each with its index, to a new segment of the log, and removes all
 // others. If that is interrupted, the log counts as one that has lost its end.
 func (l *Log) Replace(batches iter.Seq2[uint64, []byte]) error {
-	if err := errors.Join(l.setMark(position{segment: math.MaxUint64}), l.marked.SyncFile(MarkName)); err != nil {
+	if err := errors.Join(l.setMark(position{segment: math.MaxUint64}), l.fs.SyncFile(MarkName)); err != nil {
 		return err
 	}
 	if err := l.beginSegment(); err != nil {

@@ -16,19 +16,10 @@ import (
 
 const first, second = "0000000000000000.log", "0000000000000001.log"
 
-func openMarked(t *testing.T, disk wal.MarkedFS) (*wal.Log, [][]byte) {
-	t.Helper()
-	l, batches, err := wal.OpenMarked(disk, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l, batches
-}
-
 // twoFiles returns a log whose process has ended after its last write.
 func twoFiles(t *testing.T) (*waltest.Disk, *wal.Log) {
 	disk := waltest.New()
-	l, _ := openMarked(t, disk)
+	l, _ := open(t, disk)
 	appendAll(t, l, 10, 13)
 	if err := l.Compact(1, []byte("head")); err != nil {
 		t.Fatal(err)
@@ -39,7 +30,8 @@ func twoFiles(t *testing.T) (*waltest.Disk, *wal.Log) {
 
 // No change of the last file passes for a whole log, also not at the second start.
 func TestLostEnd(t *testing.T) {
-	whole, _ := twoFiles(t)
+	whole, l := twoFiles(t)
+	must(t, l.Close())
 	data := whole.Files()[second]
 	damages := map[string][]byte{"removed": nil}
 	for at := range data {
@@ -55,13 +47,13 @@ func TestLostEnd(t *testing.T) {
 			_ = disk.Remove(second)
 		}
 		for start := range 2 {
-			if l, _, err := wal.OpenMarked(disk, nil); err == nil && !l.Lost() {
+			if l, _, err := tryOpen(disk); err == nil && !l.Lost() {
 				t.Errorf("%s: start %d finds nothing wrong", name, start+1)
 			}
 		}
 	}
 	whole.Put(second, append(slices.Clone(data), "a torn write"...))
-	if l, _ := openMarked(t, whole); l.Lost() || l.Truncated() == 0 {
+	if l, _ := open(t, whole); l.Lost() || l.Truncated() == 0 {
 		t.Error("a torn write counts as a loss")
 	}
 }
@@ -69,7 +61,7 @@ func TestLostEnd(t *testing.T) {
 func TestNothingLeft(t *testing.T) {
 	disk, _ := twoFiles(t)
 	_, _ = disk.Remove(first), disk.Remove(second)
-	if _, _, err := wal.OpenMarked(disk, nil); !errors.Is(err, wal.ErrEmpty) || len(disk.Files()) != 1 {
+	if _, _, err := tryOpen(disk); !errors.Is(err, wal.ErrEmpty) || len(disk.Files()) != 1 {
 		t.Errorf("got %v, and %d files", err, len(disk.Files()))
 	}
 }
@@ -98,7 +90,7 @@ func TestReplace(t *testing.T) {
 		failed := l.Replace(func(yield func(uint64, []byte) bool) { _ = yield(1, []byte("a")) && yield(2, []byte("b")) })
 		disk.Fail = nil
 		disk.Crash(rng)
-		l, batches, err := wal.OpenMarked(disk, nil)
+		l, batches, err := tryOpen(disk)
 		if damaged := err != nil || l.Lost(); damaged && failed == nil || !damaged && !slices.Equal(texts(batches), []string{"a", "b"}) {
 			t.Fatalf("seed %d: after %v the log has %q, %v", seed, failed, texts(batches), err)
 		}
@@ -126,17 +118,18 @@ func TestWriteAfterFailedSyncIsRepeated(t *testing.T) {
 	}
 	disk.Fail = nil
 	cache := &pageCache{disk, []byte("only in memory")}
-	if _, batches := openMarked(t, cache); string(batches[len(batches)-1]) != "only in memory" || cache.unwritten != nil {
+	if _, batches := open(t, cache); batches[len(batches)-1] != "only in memory" || cache.unwritten != nil {
 		t.Error("the last batch is taken from the page cache, and not written again")
 	}
 }
 
 // A torn write may be full of plausible lengths. Checking each would take hours here.
 func TestLongTornWrite(t *testing.T) {
-	disk, _ := twoFiles(t)
+	disk, l := twoFiles(t)
+	must(t, l.Close())
 	torn := bytes.Repeat(binary.LittleEndian.AppendUint32(nil, 8<<20), 4<<20)
 	disk.Put(second, slices.Concat(disk.Files()[second], torn))
-	if l, _ := openMarked(t, disk); l.Truncated() != len(torn) {
+	if l, _ := open(t, disk); l.Truncated() != len(torn) {
 		t.Errorf("%d bytes were removed", l.Truncated())
 	}
 }
@@ -144,12 +137,13 @@ func TestLongTornWrite(t *testing.T) {
 func FuzzOpen(f *testing.F) {
 	f.Add([]byte("torn"), []byte("a mark"))
 	f.Fuzz(func(t *testing.T, tail, mark []byte) {
-		disk, _ := twoFiles(t)
-		_, want := openMarked(t, disk)
+		disk, l := twoFiles(t)
+		must(t, l.Close())
+		_, want := open(t, disk)
 		disk.Put(second, slices.Concat(disk.Files()[second], tail))
 		disk.Put(wal.MarkName, mark)
-		if _, got, err := wal.OpenMarked(disk, nil); err == nil && (len(got) < len(want) || !slices.Equal(texts(got[:len(want)]), texts(want))) {
-			t.Errorf("got %q, want %q", texts(got), texts(want))
+		if _, got, err := tryOpen(disk); err == nil && (len(got) < len(want) || !slices.Equal(texts(got[:len(want)]), want)) {
+			t.Errorf("got %q, want %q", texts(got), want)
 		}
 	})
 }

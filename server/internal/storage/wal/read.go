@@ -2,7 +2,6 @@ package wal
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -43,22 +42,10 @@ func (s *segment) checkpointBefore(index uint64) int64 {
 	return 0
 }
 
-// Read returns the data of each batch, and changes nothing.
-func Read(fs FS) (batches [][]byte, err error) {
-	if err := ReadEach(fs, collect(&batches)); err != nil {
-		return nil, err
-	}
-	return batches, nil
-}
-
-// ReadEach is Read for a log that need not fit into memory. It may call each before it finds damage.
-func ReadEach(fs FS, each func(batch []byte)) error {
+// Read calls each with the data of every batch, and changes nothing. It may do so before it finds damage.
+func Read(fs FS, each func(batch []byte)) error {
 	_, err := read(fs, each)
 	return err
-}
-
-func collect(batches *[][]byte) func([]byte) {
-	return func(b []byte) { *batches = append(*batches, b) }
 }
 
 // From calls take with the data of the batches in order, until it returns false. The first of them is the
@@ -149,18 +136,14 @@ func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err
 	return rest, err
 }
 
-// content returns a file for reading. Only that of a RandomFS stays on the disk meanwhile.
+// content returns a file for reading, which stays on the disk meanwhile.
 func content(fs FS, name string) (file io.ReaderAt, size int64, err error) {
-	if random, ok := fs.(RandomFS); ok {
-		size, err = random.Size(name)
-		return namedFile{random, name}, size, err
-	}
-	data, err := fs.Read(name)
-	return bytes.NewReader(data), int64(len(data)), err
+	size, err = fs.Size(name)
+	return namedFile{fs, name}, size, err
 }
 
 type namedFile struct {
-	fs   RandomFS
+	fs   FS
 	name string
 }
 

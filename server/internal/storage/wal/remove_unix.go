@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
 // Remove implements FS. It frees the blocks of the file in the background.
@@ -17,7 +19,7 @@ func (d Dir) Remove(name string) error {
 		return err
 	}
 	// Without the sync, a crash could bring the file back after it has lost its end.
-	if err := errors.Join(os.Remove(f.Name()), d.Sync()); err != nil {
+	if err := errors.Join(os.Remove(f.Name()), disk.SyncDir(string(d))); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	go shrink(f)

@@ -11,13 +11,13 @@
 //
 // A crash can leave the last batch incomplete. Nobody was told that it is on the disk, so Open
 // removes it. Any other damage is an error, as acknowledged data is lost: [CorruptError].
-// Only a mark tells a lost end from an incomplete one: see [OpenMarked].
+// Only a mark tells a lost end from an incomplete one: see [Log.Lost].
 //
 //   - wal.go: writes batches and segments
 //   - read.go: reads them, and judges damage
 //   - mark.go: notices a lost end
 //   - ahead.go: writes space ahead, which makes syncs cheap
-//   - dir.go, remove_unix.go, remove_windows.go: a log on a disk
+//   - dir.go, remove_unix.go, remove_windows.go: files on a disk
 package wal
 
 import (
@@ -25,6 +25,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"math"
 )
 
@@ -38,23 +39,33 @@ const headerLen = 4 + 4 + 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// FS is the directory of a log. [Dir] is one on a disk; tests use others.
+// FS has the files of a log and its mark. For a file that does not exist, the calls that read return fs.ErrNotExist.
 type FS interface {
 	// List returns the names of all files.
 	List() ([]string, error)
 	Read(name string) ([]byte, error)
-	// Open opens a file to append to it, after cutting it to the size. It creates a file that
+	// ReadAt is that of io.ReaderAt.
+	ReadAt(name string, b []byte, offset int64) (int, error)
+	Size(name string) (int64, error)
+
+	// Open opens a file for writing, after cutting it to the size. It creates a file that
 	// does not exist.
 	Open(name string, size int64) (File, error)
+	// WriteAt overwrites a part of a file. It creates a file that does not exist.
+	WriteAt(name string, data []byte, offset int64) error
+	// SyncFile makes what WriteAt has written durable, and the file itself.
+	SyncFile(name string) error
 	Remove(name string) error
 	// Sync makes the creation of files durable.
 	Sync() error
 }
 
-// File is a file that is appended to.
+// File is a file that is written at offsets.
 type File interface {
-	Write(b []byte) (int, error)
-	// Sync makes everything that was written durable.
+	io.WriterAt
+	Size() (int64, error)
+	Truncate(size int64) error
+	// Sync makes the data and the size durable. It need not do that for the file's times.
 	Sync() error
 	Close() error
 }
@@ -75,18 +86,17 @@ func (e *CorruptError) Error() string {
 type Log struct {
 	fs       FS
 	segments []*segment // the oldest first; the last one is appended to
-	file     File
+	file     *aheadFile
 	size     int64
 	buf      []byte
 
 	truncated int
 	lastBatch []byte // as it was read, with its header
 
-	marked MarkedFS // nil: the log has no mark
-	mark   position
-	lost   bool
+	mark position
+	lost bool
 
-	ahead int64 // see WriteAhead; 0: files grow with each write
+	ahead int64 // how much the last file grows at once
 }
 
 type segment struct {
@@ -100,17 +110,6 @@ type segment struct {
 }
 
 func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
-
-// Open reads a log, or begins one in a directory without one. It returns the data of each batch.
-func Open(fs FS) (l *Log, batches [][]byte, err error) {
-	if l, err = read(fs, collect(&batches)); err != nil {
-		return nil, nil, err
-	}
-	if err := l.open(); err != nil {
-		return nil, nil, err
-	}
-	return l, batches, nil
-}
 
 // open opens the last segment, and removes an incomplete batch.
 func (l *Log) open() (err error) {
@@ -210,8 +209,8 @@ func (l *Log) removeUpTo(index uint64) error {
 
 // Close closes the file, and syncs the mark.
 func (l *Log) Close() error {
-	if l.marked == nil || l.mark == (position{}) {
+	if l.mark == (position{}) {
 		return l.file.Close()
 	}
-	return errors.Join(l.file.Close(), l.marked.SyncFile(MarkName))
+	return errors.Join(l.file.Close(), l.fs.SyncFile(MarkName))
 }

@@ -15,13 +15,29 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
 )
 
+// ahead is small, so that files often grow.
+const ahead = 200
+
+// tryOpen returns the log and its batches.
+func tryOpen(disk wal.FS) (l *wal.Log, batches [][]byte, err error) {
+	l, err = wal.Open(disk, ahead, func(b []byte) { batches = append(batches, b) }, func() error { return nil })
+	return l, batches, err
+}
+
 func open(t *testing.T, fs wal.FS) (*wal.Log, []string) {
 	t.Helper()
-	l, batches, err := wal.Open(fs)
+	l, batches, err := tryOpen(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return l, texts(batches)
+}
+
+// withoutMark returns a copy of a disk, as a release has left it that knew no marks.
+func withoutMark(disk *waltest.Disk) *waltest.Disk {
+	disk = disk.Clone()
+	_ = disk.Remove(wal.MarkName)
+	return disk
 }
 
 func texts(batches [][]byte) []string {
@@ -49,8 +65,8 @@ func written(from, to int) []string {
 	return all
 }
 
-func TestDir(t *testing.T) {
-	dir := wal.Dir(t.TempDir())
+func TestCompact(t *testing.T) {
+	dir := waltest.New()
 	l, got := open(t, dir)
 	if len(got) > 0 {
 		t.Errorf("an empty directory has %v", got)
@@ -72,8 +88,8 @@ func TestDir(t *testing.T) {
 	if diff := cmp.Diff(append([]string{"second head"}, written(6, 8)...), got); diff != "" {
 		t.Error(diff)
 	}
-	if names, _ := dir.List(); len(names) != 1 {
-		t.Errorf("the directory has %v, want one file", names)
+	if names, _ := dir.List(); len(names) != 2 {
+		t.Errorf("the directory has %v, want one file and the mark", names)
 	}
 }
 
@@ -95,10 +111,11 @@ func TestCompactKeeps(t *testing.T) {
 // TestEveryCut: of a log that ends anywhere, all whole batches are there, and it goes on from them.
 func TestEveryCut(t *testing.T) {
 	disk := waltest.New()
-	l, _ := open(t, disk)
 	ends := []int{0}
 	for i := range 5 {
+		l, _ := open(t, disk)
 		appendAll(t, l, i+1, i+2)
+		must(t, l.Close())
 		ends = append(ends, len(disk.Files()["0000000000000000.log"]))
 	}
 	whole := disk.Files()["0000000000000000.log"]
@@ -135,12 +152,14 @@ func TestEveryFlippedBit(t *testing.T) {
 		t.Fatal(err)
 	}
 	appendAll(t, l, 4, 7)
+	must(t, l.Close())
+	disk = withoutMark(disk)
 	all := append(append(written(1, 4), "head"), written(4, 7)...)
 	for name, data := range disk.Files() {
 		for bit := range 8 * len(data) {
 			damaged := disk.Clone()
 			damaged.Files()[name][bit/8] ^= 1 << (bit % 8)
-			_, batches, err := wal.Open(damaged)
+			_, batches, err := tryOpen(damaged)
 			var corrupt *wal.CorruptError
 			if !errors.As(err, &corrupt) && !(err == nil && name == "0000000000000001.log" && slices.Equal(texts(batches), all[:len(all)-1])) {
 				t.Fatalf("%s, bit %d: got %v, error %v", name, bit, texts(batches), err)
@@ -162,13 +181,13 @@ func TestMissingFile(t *testing.T) {
 	for _, gone := range slices.Sorted(maps.Keys(files))[1:3] {
 		damaged := disk.Clone()
 		damaged.Remove(gone)
-		if _, _, err := wal.Open(damaged); err == nil {
+		if _, _, err := tryOpen(damaged); err == nil {
 			t.Errorf("a log without %s was opened", gone)
 		}
 	}
 	lost := waltest.New()
 	lost.Put("0000000000000003.log", nil)
-	if _, _, err := wal.Open(lost); err == nil {
+	if _, _, err := tryOpen(lost); err == nil {
 		t.Error("a log whose only file is empty was opened, and files before it were removed")
 	}
 }
@@ -178,7 +197,7 @@ func TestOtherFiles(t *testing.T) {
 	disk := waltest.New()
 	disk.Put("lost+found", nil)
 	disk.Put("0000000000000000.log.old", []byte("old"))
-	l, batches, err := wal.Open(disk)
+	l, batches, err := tryOpen(disk)
 	if err != nil || len(batches) != 0 {
 		t.Fatalf("a new log beside other files: %d batches, %v", len(batches), err)
 	}
@@ -198,7 +217,7 @@ func crashes(seed uint64, forget bool) error {
 	var trying string  // the batch of the interrupted write
 	next := 1
 	for range 20 {
-		l, batches, err := wal.Open(disk)
+		l, batches, err := tryOpen(disk)
 		if err != nil {
 			return err
 		}

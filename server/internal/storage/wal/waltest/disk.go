@@ -11,7 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
-// Disk is a wal.RandomFS in memory.
+// Disk is a wal.FS in memory.
 type Disk struct {
 	files  map[string]*file // as a process sees them
 	stable map[string]*file // the synced directory
@@ -30,7 +30,7 @@ type file struct {
 
 	before []byte // the durable data, if WriteAt has changed it since
 
-	overwritten []overwrite // by a wal.RandomFile since the last sync
+	overwritten []overwrite // by a wal.File since the last sync
 }
 
 // New returns an empty disk.
@@ -124,7 +124,7 @@ func (d *Disk) Open(name string, size int64) (wal.File, error) {
 	return f, d.fail()
 }
 
-// WriteAt implements wal.MarkedFS. A loss of power keeps all of such a write or nothing, as for one sector.
+// WriteAt implements wal.FS. A loss of power keeps all of such a write or nothing, as for one sector.
 func (d *Disk) WriteAt(name string, data []byte, offset int64) error {
 	if d.files[name] == nil {
 		d.files[name] = &file{d: d}
@@ -138,7 +138,7 @@ func (d *Disk) WriteAt(name string, data []byte, offset int64) error {
 	return d.fail()
 }
 
-// SyncFile implements wal.MarkedFS.
+// SyncFile implements wal.FS.
 func (d *Disk) SyncFile(name string) error {
 	f := d.files[name]
 	if f == nil {
@@ -150,7 +150,7 @@ func (d *Disk) SyncFile(name string) error {
 	return d.Sync()
 }
 
-// Size implements wal.MarkedFS.
+// Size implements wal.FS.
 func (d *Disk) Size(name string) (int64, error) {
 	if f := d.files[name]; f != nil {
 		return int64(len(f.data)), nil
@@ -171,11 +171,6 @@ func (d *Disk) Sync() error {
 		d.stable = maps.Clone(d.files)
 	}
 	return err
-}
-
-func (f *file) Write(b []byte) (int, error) {
-	f.data = append(f.data, b...)
-	return len(b), f.d.fail()
 }
 
 func (f *file) Sync() error {

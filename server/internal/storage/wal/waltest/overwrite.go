@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"slices"
-
-	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 // sector is how many bytes reach the disk together. It is small, so that short writes are torn too.
@@ -36,7 +34,7 @@ func (f *file) tear(rng *rand.Rand) {
 	}
 }
 
-// ReadAt implements wal.RandomFS.
+// ReadAt implements wal.FS.
 func (d *Disk) ReadAt(name string, b []byte, offset int64) (int, error) {
 	if f := d.files[name]; f != nil {
 		return bytes.NewReader(f.data).ReadAt(b, offset)
@@ -51,15 +49,7 @@ func (d *Disk) Cut(name string, size int) {
 	f.before, f.overwritten = nil, nil
 }
 
-// OpenRandom implements wal.RandomFS.
-func (d *Disk) OpenRandom(name string, size int64) (wal.RandomFile, error) {
-	_, err := d.Open(name, size)
-	return randomFile{d.files[name]}, err
-}
-
-type randomFile struct{ *file }
-
-func (f randomFile) WriteAt(b []byte, offset int64) (int, error) {
+func (f *file) WriteAt(b []byte, offset int64) (int, error) {
 	at, end := int(offset), int(offset)+len(b)
 	if at < f.synced {
 		f.overwritten = append(f.overwritten, overwrite{at, slices.Clone(f.data[at:min(end, f.synced)])})
@@ -69,13 +59,13 @@ func (f randomFile) WriteAt(b []byte, offset int64) (int, error) {
 	return len(b), f.d.fail()
 }
 
-func (f randomFile) grow(size int) {
+func (f *file) grow(size int) {
 	f.data = append(f.data, make([]byte, max(0, size-len(f.data)))...)
 }
 
-func (f randomFile) Size() (int64, error) { return int64(len(f.data)), nil }
+func (f *file) Size() (int64, error) { return int64(len(f.data)), nil }
 
-func (f randomFile) Truncate(size int64) error {
+func (f *file) Truncate(size int64) error {
 	if f.before == nil {
 		f.before = slices.Clone(f.data[:f.synced])
 	}
