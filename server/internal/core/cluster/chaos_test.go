@@ -10,7 +10,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // TestComesToRest injects random faults and ends them. Then one node must be active, and
@@ -28,7 +27,6 @@ func TestComesToRest(t *testing.T) {
 		w = newWorld(n, cfg, func(format string, args ...any) {
 			t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), w.tail())
 		})
-		w.speak(versions.Newest)
 		for _, n := range w.nodes {
 			n.start(cfg.FailureTimeout)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
-	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 var _ contract.Member = (*Member)(nil)
@@ -124,7 +123,7 @@ func newMember(cfg Config, a actions, now Time) *Member {
 		election:  election{lastActive: now},
 		handoffs:  handoffs{giver: giver{handedTo: -1}},
 		answers:   answers{lastUseful: now},
-		committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
+		committed: 1<<64 - 1, version: cfg.Version,
 	}
 	for rank, p := range cfg.Peers {
 		if p.ID == cfg.Self {

@@ -53,7 +53,7 @@ import (
 //	overrun 0 1        1 is too slow for the stream from 0
 //	want-epoch 0       the tokens run out
 //	stop 0
-//	handoff 0 2        an operator asks for it; needs cluster 3 speaks=2
+//	handoff 0 2        an operator asks for it
 //	receive 1 from 0 go 1 1000.0/5     a message out of the blue; go, prepare,
 //	                                   offer
 //	status [0 …]
@@ -106,10 +106,6 @@ func cluster(a *arguments) *world {
 	_, cfg.Sync = a.take("sync")
 	w := newWorld(n, cfg, a.fatalf)
 	_, w.skipsStartup = a.take("skip-startup")
-	speaks, given := a.take("speaks")
-	if given {
-		w.speak(a.number(speaks))
-	}
 	a.end()
 	return w
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // besideUnlisted returns a cluster of the nodes 0 and 1. Node 2 has the given list, and has just met both nodes.
@@ -89,7 +88,7 @@ func TestUnlistedNodeThatWasActive(t *testing.T) {
 		end     func(*node)
 		matters bool
 	}{"silent": {(*node).powerOff, true}, "ended": {(*node).crash, false}} {
-		w := running(t, 2, withLists("n0:1,n1:1", "n1:1#1"), func(w *world) { w.speak(versions.Newest) })
+		w := running(t, 2, withLists("n0:1,n1:1", "n1:1#1"))
 		w.nodes[1].handOff(w.nodes[0])
 		w.until("0 PROMOTE")
 		c.end(w.nodes[0])

@@ -8,11 +8,11 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
-// Version is the cluster version, as far as this node knows. It never falls.
+// Version is the cluster version that the nodes have agreed on; see contract.Member.
 func (m *Member) Version() int { return m.version }
 
 // Introduce reports the highest cluster version that a peer allows. It precedes the LinkUp of
-// each connection that this node has dialed. Without it a peer speaks the oldest version.
+// each connection that this node has dialed.
 func (m *Member) Introduce(peer uint8, speaks int) {
 	if p := m.byID[peer]; p != nil {
 		p.speaks, p.toldVersion = speaks, 0
@@ -25,8 +25,13 @@ func (m *Member) agreeOnVersion() {
 	if m.version < m.cfg.MaxVersion && !m.stop.begun {
 		m.raiseVersion(m.commonVersion())
 	}
-	if m.version == versions.Oldest && m.role != contract.Active {
-		return // a starting node must not raise its peers above one that it has not met yet
+	if m.role == contract.Active {
+		m.raiseVersion(versions.Oldest) // it writes the records of that version
+	}
+	// Any other node leaves its peers at their lower version. One that it has not met yet may be pinned there,
+	// and would become a second active node once the others refuse it.
+	if m.version < versions.Oldest {
+		return
 	}
 	for _, p := range m.peers {
 		if p.out.up && p.toldVersion < m.version && p.speaks >= m.version {
@@ -34,6 +39,12 @@ func (m *Member) agreeOnVersion() {
 			m.send(p.id, &agreed{uint32(m.version)})
 		}
 	}
+}
+
+// ActiveReaches reports whether another node is active, and has a live link to the peer.
+func (m *Member) ActiveReaches(peer uint8) bool {
+	active := m.liveActive()
+	return active != nil && active.state.Reach&bit(peer) != 0
 }
 
 // commonVersion is the highest version that all nodes allow now, 0 if one of them can't be asked.

@@ -52,6 +52,22 @@ func TestVersionWaitsForEveryNode(t *testing.T) {
 	w.wantVersions("node 0 restarts alone", 5, 0, 0)
 }
 
+// Node 2 is missing, and may be pinned below the oldest version. Node 0 plays the release before, which stays at its version.
+func TestOnlyAnActiveNodeRaisesItsPeersToTheOldestVersion(t *testing.T) {
+	w := newWorld(3, usual(), t.Fatalf)
+	for _, n := range w.nodes[:2] {
+		n.version = 3
+		n.restartAs(3 + n.id)
+	}
+	w.tick(w.cfg.StartupTimeout, true)
+	w.wantVersions("node 0 is active", 3, 3, 0)
+	if told := w.nodes[1].m.byID[0].toldVersion; told != 0 {
+		t.Errorf("the standby has announced version %d", told)
+	}
+	w.nodes[0].restartAs(4)
+	w.wantVersions("node 1 has taken over", 4, 4, 0)
+}
+
 // While a node is added, it may be in the lists of only some nodes.
 func TestVersionWaitsForAnUnlistedNode(t *testing.T) {
 	w := newWorld(3, usual(), t.Fatalf)

@@ -106,7 +106,7 @@ func newWorld(n int, cfg Config, fatalf func(string, ...any)) *world {
 		list[id] = fmt.Sprintf("n%d:1", id)
 	}
 	for id := range n {
-		w.nodes = append(w.nodes, &node{w: w, id: id, how: "ok", peers: strings.Join(list, ","), from: -1})
+		w.nodes = append(w.nodes, &node{speaks: versions.Newest, version: versions.Newest, w: w, id: id, how: "ok", peers: strings.Join(list, ","), from: -1})
 	}
 	return w
 }
@@ -149,13 +149,6 @@ func (n *node) start(failureTimeout time.Duration) {
 	}
 	n.m.Tick(w.now)
 	n.endIfLeaving()
-}
-
-// speak sets the highest cluster version that each node allows.
-func (w *world) speak(version int) {
-	for _, n := range w.nodes {
-		n.speaks = version
-	}
 }
 
 // handOff is an operator's request for a handoff.
@@ -514,7 +507,7 @@ func (w *world) arrive(p *packet) {
 			n.endIfLeaving()
 		}
 	case c.toUp:
-		if told, ok := p.msg.(*agreed); ok && int(told.Version) > max(n.speaks, versions.Oldest) {
+		if told, ok := p.msg.(*agreed); ok && int(told.Version) > n.speaks {
 			w.fatalf("node %d gets a message that its release can't read", n.id)
 		}
 		n.m.receive(w.now, uint8(p.from.id), p.msg)
@@ -539,7 +532,7 @@ func (w *world) arriveDial(p *packet) {
 		a.m.DialFailed(w.now, uint8(b.id), false, false)
 		a.endIfLeaving()
 		return
-	case w.way(a, b) == "incompatible" || a.settings != b.settings || a.m.version > max(b.speaks, versions.Oldest) || b.m.version > max(a.speaks, versions.Oldest):
+	case w.way(a, b) == "incompatible" || a.settings != b.settings || a.m.version > b.speaks || b.m.version > a.speaks:
 		a.m.DialFailed(w.now, uint8(b.id), false, true)
 		a.endIfLeaving()
 		return
@@ -562,7 +555,7 @@ func (w *world) arriveDial(p *packet) {
 	b.m.LinkUp(w.now, uint8(a.id), false, c.genTo, ours)
 	b.endIfLeaving()
 	if a.m != nil && c.fromUp {
-		a.m.Introduce(uint8(b.id), max(b.speaks, versions.Oldest))
+		a.m.Introduce(uint8(b.id), b.speaks)
 		a.m.LinkUp(w.now, uint8(b.id), true, c.genFrom, theirs)
 		a.endIfLeaving()
 	}

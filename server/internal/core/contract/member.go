@@ -68,7 +68,8 @@ type Member interface {
 	WantEpoch(now Time)
 
 	Role() Role
-	// Version is the cluster version, as far as this node knows. It never falls.
+	// Version is the cluster version that the nodes have agreed on, as far as this node knows. It never falls. It can be
+	// below versions.Oldest until this node is active or a peer tells it, although the node runs at that version.
 	Version() int
 	// Other returns the id and the term of another node that is active, or was so last.
 	Other() (id uint8, term replication.Epoch, ok bool)

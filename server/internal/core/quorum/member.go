@@ -141,7 +141,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	// A majority that runs must not wait long for a node that doesn't.
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
-		cfg: cfg, env: env, id: state.ID, list: cfg.Peers.String(), version: versions.Oldest,
+		cfg: cfg, env: env, id: state.ID, list: cfg.Peers.String(),
 		now: now, startedAt: now, leaderHeard: now, leaderReached: now, wakeAt: math.MaxInt64,
 
 		disk:     disk{version: state.version},

@@ -10,6 +10,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // The data of an entry is its kind, the leader's clock, and records of package replication. An entry
@@ -249,7 +250,7 @@ func (m *Member) promote() {
 	t.log, t.reader, t.began, t.base = log, reader, m.now, t.clock
 	t.pending, t.sent, t.last, t.snap, t.asked = nil, nil, t.at, nil, 0
 	// Each term begins with the version, because the log may be of a lower one. So no record comes before it.
-	t.version, t.versionDue = m.version, true
+	t.version, t.versionDue = max(m.version, versions.Oldest), true
 	t.to.Committed(0)
 	t.to.UseTokens(epoch, start, false)
 	t.to.SetLog(log)

@@ -9,16 +9,14 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
-// The cluster version is that of the last committed entryVersion, and versions.Oldest at least. The active node proposes
-// one when all members allow a higher version, and repeats it in each term and each snapshot (formats.md). A node
+// The cluster version is that of the last committed entryVersion. The active node begins each term with one, which has
+// versions.Oldest at least. It proposes another when all members allow a higher version, and in each snapshot (formats.md). A node
 // writes an itemVersion before such an entry and at the head of each file, so that an older release
 // refuses the log before it reads anything of a later version.
 
-// Version is the cluster version, as far as this node knows. It never falls.
+// Version is the cluster version that the nodes have agreed on; see contract.Member.
 func (m *Member) Version() int { return m.version }
 
 // Introduce reports the highest cluster version that a peer allows; see contract.Member.
@@ -29,7 +27,7 @@ func (m *Member) Introduce(id uint8, speaks int) {
 }
 
 // Version is the lowest cluster version that a node must speak to read this log.
-func (s *State) Version() int { return max(s.version, versions.Oldest) }
+func (s *State) Version() int { return s.version }
 
 // agreeOnVersion has the active node propose the highest version that all members allow now. A
 // member that is down or stops may come back with any release.

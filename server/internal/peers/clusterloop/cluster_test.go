@@ -74,6 +74,16 @@ func (s *site) start(t *testing.T) {
 	}()
 }
 
+// listenAgain follows a Close of the listener, which lets the peers see that the node is down.
+func (s *site) listenAgain(t *testing.T) {
+	l, err := net.Listen("tcp", s.listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	s.listener = l
+}
+
 func waitFor(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for began := time.Now(); !done(); time.Sleep(2 * time.Millisecond) {
@@ -170,14 +180,7 @@ func TestANodeWithAWrongListEnds(t *testing.T) {
 	s.cfg.PeerList = slices.Clone(s.cfg.PeerList)
 	s.cfg.PeerList[1].Addr = s.cfg.PeerList[0].Addr
 	s.start(t)
-	select {
-	case err := <-s.Failed():
-		if !strings.Contains(err.Error(), "rejected this one") {
-			t.Error(err)
-		}
-	case <-time.After(patience):
-		t.Error("a node that dials itself goes on")
-	}
+	s.wantEnd(t, "rejected this one")
 }
 
 func TestANodeAlone(t *testing.T) {

@@ -2,8 +2,12 @@ package clusterloop
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/versions"
+	"github.com/stile-lock/stile/server/internal/peers/transport"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
@@ -25,4 +29,35 @@ func (l *Loop) passOnVersion() {
 			l.cfg.Log.Warn("the cluster version can't be stored: it follows with the next epoch", slog.Any("error", err))
 		}
 	}()
+}
+
+// runningVersion is the cluster version at which the node runs. It is safe for any goroutine.
+func (l *Loop) runningVersion() int { return max(int(l.version.Load()), versions.Oldest) }
+
+// noteWrongVersion takes the result of a dial.
+func (l *Loop) noteWrongVersion(peer uint8, err error) {
+	if errors.Is(err, transport.ErrVersion) {
+		l.links.wrongVersions[peer] = err
+	} else {
+		delete(l.links.wrongVersions, peer)
+	}
+}
+
+// checkVersionsOfPeers ends the node if it can't speak with a peer that the other nodes still accept. Both nodes would
+// get the lock table, and both would take over at the next failover (formats.md).
+//
+// The other nodes may accept any peer while they have not agreed on a version that this node speaks. Afterwards, a peer
+// that is too old gets the table only from an active node that reaches it. Without such a node that peer stays out, and
+// must not end the nodes that serve.
+func (l *Loop) checkVersionsOfPeers() {
+	if len(l.links.wrongVersions) == 0 || l.member.Role() == contract.Active {
+		return
+	}
+	agreed := l.cfg.Store.Version() >= versions.Oldest
+	for peer, err := range l.links.wrongVersions {
+		getsTable := l.priority != nil && l.priority.ActiveReaches(peer)
+		if !agreed || getsTable {
+			l.fail(err.Error())
+		}
+	}
 }

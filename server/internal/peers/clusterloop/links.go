@@ -25,6 +25,8 @@ type links struct {
 	byPeer    [16]link    // only the loop uses them
 	dialed    atomic.Bool // a peer has connected to this node
 	lastHello []byte      // set when the loop ends
+
+	wrongVersions map[uint8]error // of the peers whose last dial has failed with transport.ErrVersion
 }
 
 // link is what operators are told of a peer.
@@ -44,6 +46,7 @@ type link struct {
 type dialFailure struct{ kind, why, cause string }
 
 func (l *Loop) newMesh() *transport.Mesh {
+	l.links.wrongVersions = map[uint8]error{}
 	for id := range l.links.byPeer {
 		l.links.byPeer[id].log = ratelog.Line{Every: 5 * time.Second, Burst: 20}
 	}
@@ -51,7 +54,7 @@ func (l *Loop) newMesh() *transport.Mesh {
 		Self: l.self.ID, Incarnation: l.incarnation, List: l.peers.String(),
 		Secret: l.cfg.ClusterSecret, LocalIP: loopbackOf(l.cfg.Addr), Dial: l.cfg.Dial,
 		Next: l.nextFrame, Hello: l.hello,
-		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: func() int { return int(l.version.Load()) },
+		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.runningVersion,
 		Settings:         func() string { return encodeSettings(sharedSettings(l.cfg.Config)) },
 		HandshakeTimeout: l.cfg.FailureTimeout, Log: l.cfg.Log,
 	}
@@ -170,6 +173,7 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 	id := e.Peer
 	link := &l.links.byPeer[id]
 	link.release, link.speaks = e.Release, e.MaxVersion
+	l.noteWrongVersion(id, nil)
 	l.member.Introduce(id, e.MaxVersion)
 	err := l.member.LinkUp(now, id, true, e.Gen, e.Hello)
 	if err != nil {
@@ -187,11 +191,7 @@ func (l *Loop) dialFailed(now time.Duration, e transport.Event, rejected *transp
 	if listIsWrong && l.member.Role() == contract.Joining {
 		l.fail("the node at " + l.member.Addr(e.Peer) + " rejected this one: " + rejected.Reason + "; the peers list of this node is " + l.peers.String())
 	}
-	// If this node got ready through the other peers, the upgrade would go on until that one is alone, and becomes active too.
-	hasJustStarted := time.Duration(l.node.Now()) < l.cfg.FailureTimeout && l.member.Role() != contract.Active
-	if hasJustStarted && errors.Is(e.Err, transport.ErrVersion) {
-		l.fail(e.Err.Error())
-	}
+	l.noteWrongVersion(e.Peer, e.Err)
 	l.member.DialFailed(now, e.Peer, e.Refused, e.Incompatible)
 }
 

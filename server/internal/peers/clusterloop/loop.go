@@ -102,6 +102,7 @@ func (l *Loop) pass(f func(time.Duration)) {
 	f(now)
 	l.node.Passed(l.member.LastLook())
 	l.passOnVersion()
+	l.checkVersionsOfPeers()
 	l.passOnSpace()
 	l.node.SetSplit(l.priority != nil && l.priority.MayBeSplit())
 	l.node.SetCutOff(l.member.CutOff())

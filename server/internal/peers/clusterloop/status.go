@@ -15,7 +15,7 @@ func (l *Loop) Status() (s contract.Status) {
 func (l *Loop) status() contract.Status {
 	s := l.member.Status()
 	s.CutOff = l.member.CutOff()
-	s.Version, s.Speaks = l.member.Version(), l.cfg.MaxVersion
+	s.Version, s.Speaks = l.runningVersion(), l.cfg.MaxVersion
 	s.Problems = append(s.Problems, l.problems(s.KnownEpoch)...)
 	for i := range s.Peers {
 		p := &s.Peers[i]

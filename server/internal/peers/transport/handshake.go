@@ -184,8 +184,10 @@ func (m *Mesh) proveSecret(nc net.Conn, peer uint8, transcript []byte, challenge
 		return theirs, incompatible{errors.New("the address does not answer as a node of a cluster: check the address, that the node there has --peers, and that all nodes have --tls-cert or none has")}
 	case agreed == alertRecord:
 		return theirs, incompatible{errors.New("the peer uses TLS and this node does not: give all nodes --tls-cert, or none")}
+	case agreed == lineVersion: // the answer of a peer that knows no introductions
+		return theirs, incompatible{errOldRelease}
 	case agreed != handshakeVersion:
-		return theirs, incompatible{fmt.Errorf("%w: the peer uses version %d of the handshake between nodes, and this node %d: stop all nodes to upgrade them", ErrVersion, agreed, handshakeVersion)}
+		return theirs, incompatible{fmt.Errorf("the peer uses version %d of the handshake between nodes, this node %d at most: upgrade this node", agreed, handshakeVersion)}
 	}
 	if _, err := io.ReadFull(nc, challenge[1:]); err != nil {
 		return theirs, err

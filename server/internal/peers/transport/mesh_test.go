@@ -433,8 +433,7 @@ func TestAcceptorWithoutSecret(t *testing.T) {
 	a, l := start(t, 1), listen(t)
 	a.book.set(2, l.Addr().String())
 	a.Dial(2)
-	// By chance the wrong proof reads as the length of an answer of 37bce33, whose rest the node waits for.
-	acceptRaw(t, l, "guess").Close()
+	acceptRaw(t, l, "guess")
 	if e := next(t, a.outs, DialFailed); e.Refused || !strings.Contains(e.Err.Error(), "does not have this node's cluster secret") {
 		t.Errorf("got %+v", e)
 	}

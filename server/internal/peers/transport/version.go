@@ -34,7 +34,7 @@ type introduction struct {
 
 // introduction returns this node's.
 func (m *Mesh) introduction() introduction {
-	own := introduction{speaks: max(m.cfg.MaxVersion, versions.Oldest), needs: versions.Oldest, release: cmp.Or(m.cfg.Release, "unknown")}
+	own := introduction{speaks: cmp.Or(m.cfg.MaxVersion, versions.Oldest), needs: versions.Oldest, release: cmp.Or(m.cfg.Release, "unknown")}
 	if m.cfg.Version != nil {
 		own.needs = m.cfg.Version()
 	}
@@ -59,13 +59,20 @@ func notPrintable(r rune) bool { return r <= ' ' || r > '~' }
 // ErrVersion says that two nodes have no version in common.
 var ErrVersion = errors.New("the versions don't fit")
 
-var errIntroduction = fmt.Errorf("%w: the peer's introduction can't be read: upgrade all nodes to the previous release first, or stop all nodes to upgrade them", ErrVersion)
+var (
+	errOldRelease   = fmt.Errorf("%w: the peer's release is too old for this one: upgrade all nodes to the previous release first, as the changelog says", ErrVersion)
+	errIntroduction = errors.New("the peer's introduction can't be read")
+)
 
 // parseIntroduction ignores further fields, which a later release may add.
 func parseIntroduction(text []byte) (introduction, error) {
 	f := strings.SplitN(string(text), " ", 5)
-	if len(f) < 4 || !strings.HasPrefix(f[3], settingsField) {
+	if len(f) < 3 {
 		return introduction{}, errIntroduction
+	}
+	// Such a peer may speak cluster version 4, but it can't read all messages of that version.
+	if len(f) == 3 || !strings.HasPrefix(f[3], settingsField) {
+		return introduction{}, errOldRelease
 	}
 	speaks, err1 := strconv.ParseUint(f[0], 10, 31)
 	needs, err2 := strconv.ParseUint(f[1], 10, 31)

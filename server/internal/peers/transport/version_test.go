@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"strings"
 	"testing"
 )
@@ -30,14 +31,27 @@ func TestNodeBelowTheClusterVersion(t *testing.T) {
 		if !e.Incompatible || !strings.Contains(e.Err.Error(), "node 1 (release old) speaks cluster version 4 at most, and node 2 (release new) is at version 5") {
 			t.Errorf("got %+v", e)
 		}
+		if !errors.Is(e.Err, ErrVersion) {
+			t.Errorf("%v is not ErrVersion", e.Err)
+		}
 		nothing(t, n.ins)
+	}
+}
+
+// A node can't tell what such a peer reads, whichever version it speaks.
+func TestIntroductionWithoutSettings(t *testing.T) {
+	for text, tooOld := range map[string]bool{"4 4 v1": true, "3 1 v1 other": true, "4 4 v1 settings=": false, "4 4": false} {
+		_, err := parseIntroduction([]byte(text))
+		if errors.Is(err, ErrVersion) != tooOld {
+			t.Errorf("%q: %v", text, err)
+		}
 	}
 }
 
 func FuzzIntroduction(f *testing.F) {
 	f.Add([]byte("4 4 release settings=200ms,1s"))
 	f.Add([]byte("2 1 v1.0.0"))
-	f.Add([]byte("3 3 v2.0.0 a further field"))
+	f.Add([]byte("5 5 v2.0.0 settings= a further field"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		i, err := parseIntroduction(text)
 		if err != nil {

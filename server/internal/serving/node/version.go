@@ -18,8 +18,8 @@ func maxVersion(cfg *config.Config) int {
 // directory has.
 func CheckVersion(cfg *config.Config, stored int) error {
 	if maxVersion(cfg) < versions.Oldest {
-		return fmt.Errorf("%w: this release needs cluster version %d, and --max-cluster-version is %d: remove that setting on all nodes "+
-			"while they run the previous release, and upgrade when stile status shows that version", raftlog.ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
+		return fmt.Errorf("%w: this release needs cluster version %d, and --max-cluster-version is %d: remove that setting; "+
+			"in a cluster, remove it on all nodes while they still run the previous release", raftlog.ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
 	}
 	if stored <= maxVersion(cfg) {
 		return nil

@@ -17,6 +17,9 @@ import (
 // and every later version must keep the mark and the checksum where they are.
 const epochMark = "stile-epoch-"
 
+// firstVersion marks the file until the nodes have agreed on a cluster version.
+const firstVersion = 1
+
 var (
 	errNoEpochFile = errors.New("not an epoch file")
 	errChecksum    = errors.New("the checksum is wrong")
@@ -36,7 +39,7 @@ func decodeEpoch(text string) (r record, version int, err error) {
 	fields := strings.Split(line, " ")
 	number, marked := strings.CutPrefix(fields[0], epochMark)
 	v, err := strconv.ParseUint(number, 10, 31)
-	if !marked || err != nil || v == 0 {
+	if !marked || err != nil || v < firstVersion {
 		return record{}, 0, errNoEpochFile
 	}
 	version = int(v)
@@ -47,7 +50,7 @@ func decodeEpoch(text string) (r record, version int, err error) {
 	if version > versions.Newest {
 		return record{}, version, nil
 	}
-	if version == 1 && len(fields) == 4 {
+	if version == firstVersion && len(fields) == 4 {
 		body += " 0 0" // 37bce33 stored only the epoch and the node
 	}
 	_, err = fmt.Sscanf(body, epochMark+"%d %d %d %d %d", &v, &r.N, &r.Node, &r.at, &r.ahead)

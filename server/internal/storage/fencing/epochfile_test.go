@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -64,4 +65,24 @@ func FuzzDecodeEpoch(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMarkFollowsTheClusterVersion(t *testing.T) {
+	dir := t.TempDir()
+	for i, step := range []struct {
+		raise int
+		mark  string
+	}{{0, "stile-epoch-1 "}, {4, "stile-epoch-4 "}, {1, "stile-epoch-4 "}} {
+		s, err := OpenStore(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.RaiseVersion(step.raise)
+		if err := errors.Join(s.Put(t.Context(), Pair{N: uint32(100 + i)}), s.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := os.ReadFile(filepath.Join(dir, epochFile)); err != nil || !strings.HasPrefix(string(text), step.mark) {
+			t.Errorf("start %d: the file is %q, %v; want it to begin with %q", i, text, err, step.mark)
+		}
+	}
 }

@@ -95,7 +95,7 @@ func OpenStore(dir string) (*Store, error) {
 	}
 	opened := time.Now()
 	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
-	s.version.Store(versions.Oldest)
+	s.version.Store(firstVersion)
 	if s.found, err = s.read(); err != nil {
 		s.Close()
 		return nil, err

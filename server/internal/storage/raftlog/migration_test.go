@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stile-lock/stile/server/internal/core/quorum"
@@ -66,5 +67,37 @@ func TestMoveKeepsAnotherFileNamedWal(t *testing.T) {
 	}
 	if text, err := os.ReadFile(other); string(text) != "output" || !q.files.moved() {
 		t.Errorf("the file reads %q, %v; the log is in %v", text, err, q.files.paths)
+	}
+}
+
+// A link stands for the mount point, from which no file can be renamed to wal.
+func TestALogOnTheDiskAtLogStaysThere(t *testing.T) {
+	s := stateOnDisk{t, alone(t)}
+	id, err := s.start()
+	s.must(err)
+	s.moveBack()
+	volume := filepath.Join(t.TempDir(), "volume")
+	s.must(os.Rename(s.path(oldDir), volume))
+	s.must(os.Symlink(volume, s.path(oldDir)))
+	again, err := s.start()
+	if err != nil || again != id || len(s.glob("log/*.wal")) != 1 || exists(s.path(newDir)) {
+		t.Errorf("the start ends with %v, and the files are %v", err, s.glob("*/*"))
+	}
+}
+
+func TestAFailedMoveLosesNothing(t *testing.T) {
+	s := stateOnDisk{t, alone(t)}
+	id, err := s.start()
+	s.must(err)
+	s.moveBack()
+	s.must(os.MkdirAll(s.path(firstSegment), 0o700))
+	_, err = s.start()
+	if err == nil || !strings.Contains(err.Error(), s.path(firstSegment)) {
+		t.Errorf("with a directory in the way, the start ends with %v", err)
+	}
+	s.must(os.Remove(s.path(firstSegment)))
+	again, err := s.start()
+	if err != nil || again != id {
+		t.Errorf("the next start has the identity %x instead of %x, %v", again, id, err)
 	}
 }
