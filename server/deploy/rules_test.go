@@ -92,10 +92,14 @@ func TestRulesFire(t *testing.T) {
 
 		{"StileCertificateExpiresSoon", "in ten days and in twenty",
 			`stile_certificate_expiry_timestamp_seconds{job="stile", instance="a", certificate="node"} 864000x10
-			stile_certificate_expiry_timestamp_seconds{job="stile", instance="a", certificate="authority"} 1728000x10`, "10m",
+			stile_certificate_expiry_timestamp_seconds{job="stile", instance="a", certificate="authority"} 1728000x10
+			stile_certificate_lifetime_seconds{job="stile", instance="a", certificate="node"} 31536000x10
+			stile_certificate_lifetime_seconds{job="stile", instance="a", certificate="authority"} 31536000x10`, "10m",
 			`{certificate="node", instance="a", job="stile"} 863400`},
-		{"StileCertificateExpires", "in ten days", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 864000x10`, "10m", ""},
-		{"StileCertificateExpires", "it has ended", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 60x10`, "10m", `{certificate="node"} -540`},
+		{"StileCertificateExpires", "in ten days", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 864000x10
+			stile_certificate_lifetime_seconds{certificate="node"} 31536000x10`, "10m", ""},
+		{"StileCertificateExpires", "it has ended", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 60x10
+			stile_certificate_lifetime_seconds{certificate="node"} 31536000x10`, "10m", `{certificate="node"} -540`},
 		{"StileCertificateExpiresSoon", "5 and 4 hours of a day, and 20 days of a year",
 			`stile_certificate_expiry_timestamp_seconds{instance="a"} 18600x10
 			stile_certificate_lifetime_seconds{instance="a"} 86400x10

@@ -91,6 +91,16 @@ func wantOnlyOnVolume(t *testing.T, dir string) {
 	}
 }
 
+// moveBack puts the log where earlier releases began it.
+func moveBack(t *testing.T, dir string) {
+	t.Helper()
+	content, err := os.ReadFile(firstFile(dir))
+	must(t, err)
+	must(t, os.Mkdir(filepath.Join(dir, "log"), 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, "log", "0000000000000000.log"), content, 0o600))
+	must(t, os.Remove(firstFile(dir)))
+}
+
 // The life of a single node, from another mode to a discarded log.
 func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 	t.Parallel()
@@ -100,7 +110,7 @@ func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 			quorum := "--replication=quorum"
 			dir := withVolume(t, t.TempDir(), kind)
 			startIn(t, dir).kill()
-			n := startIn(t, dir, quorum, "--max-cluster-version=1")
+			n := startIn(t, dir, quorum)
 			last := n.dial().acquire("kept", "3600")
 			next := func(key string) {
 				t.Helper()
@@ -119,6 +129,7 @@ func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 				next(when)
 			}
 			n.kill()
+			moveBack(t, dir)
 			restart("upgraded")
 			n.waitFor("moved the Raft log")
 			wantOnlyOnVolume(t, dir)
@@ -136,7 +147,6 @@ func TestLogOnAVolumeOfItsOwn(t *testing.T) {
 			n.kill()
 			repair(t, 0, filepath.Join(dir, "wal", "discarded-"), "--discard-log", "--state-dir="+dir)
 			n = startIn(t, dir, quorum)
-			n.waitFor("moved the Raft log")
 			next("kept")
 			wantOnlyOnVolume(t, dir)
 		})

@@ -1,5 +1,5 @@
-// Package architecture tests that the packages with the rules are pure: that they do no I/O, read no
-// clock and start no goroutine. What time it is comes in as an argument, and what they do is a
+// Package architecture tests that imports lead only down, and that the packages with the rules are pure: that they do
+// no I/O, read no clock and start no goroutine. What time it is comes in as an argument, and what they do is a
 // matter of their calls alone.
 package architecture
 

@@ -12,7 +12,7 @@
 //   - node.go, disk.go: a node, its processes, and what survives them
 //   - quorum.go: what a process has only in quorum mode
 //   - table.go, session.go: the lock table, and clients as a node sees them
-//   - admission.go, accounts.go: limits, the cluster version, handoffs; accounts and their reload
+//   - admission.go, accounts.go: limits and handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, quorumfaults.go: what goes wrong
 //   - lists.go: an operator who changes the list of peers, and slips

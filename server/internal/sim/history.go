@@ -105,8 +105,7 @@ func (s *Sim) checkHistories() {
 			sh.history.Each(func([]byte) bool { return true }, func(_ []byte, g *history.Grant) {
 				end := ending{g.Token, g.Finished}
 				line, audited := s.history.audited[end]
-				// Below cluster version 3, a standby sees every end as a release or an expiry.
-				contradicts := audited && (line.How == locktable.Expired) != (g.How == locktable.Expired)
+				contradicts := audited && line.How != g.How
 				if seen[end] || contradicts {
 					s.fail("the history of n%d has two endings of %d: %v, and %v", n.id, g.Token, g.How, line.How)
 				}

@@ -260,8 +260,8 @@ var patches = map[mutant]patch{
 			`m.stop.begun || m.epochs.cannotPersist`,
 			`m.stop.begun && !mutated || m.epochs.cannotPersist`},
 		{"core/cluster/handoff.go",
-			`s.epoch.N == 0 || m.role != Standby || m.stop.begun`,
-			`s.epoch.N == 0 || m.role != Standby || m.stop.begun && !mutated`},
+			`s.epoch.N == 0 || m.role != contract.Standby || m.stop.begun`,
+			`s.epoch.N == 0 || m.role != contract.Standby || m.stop.begun && !mutated`},
 	}},
 	wokenPromotes: {"priority", []edit{
 		{"core/cluster/pause.go",

@@ -17,7 +17,7 @@ type plan struct {
 	failback       time.Duration
 	startupTimeout time.Duration
 	keepLog        int  // bytes of the stream
-	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the newest
+	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the next
 	scripted       bool // a test says what happens, and its tables may be too large to compare after each change
 
 	newKeyEvery  Time // a new key replaces the oldest one; 0: the keys stay

@@ -294,6 +294,22 @@ func TestPositionOfSurvivor(t *testing.T) {
 	}
 }
 
+// The active node would be a guest if it reached this node.
+func TestReasonWithUnlistedLeader(t *testing.T) {
+	w := newWorld(t, 1, 3, majority)
+	n := w.nodes[2]
+	w.startAll()
+	w.calm()
+	n.kill()
+	w.split(0, 2)
+	n.peers = contract.List{{ID: 1, Addr: "n1:1"}, {ID: 2, Addr: "n2:1"}}
+	n.start()
+	w.run(failureTimeout)
+	if s := n.status(); !strings.Contains(s.Reason, "node 0 is not in its --peers") {
+		t.Error(s.Reason)
+	}
+}
+
 // A handoff takes a few messages and writes, and waits for no timer.
 func TestHandoffOfIdleNode(t *testing.T) {
 	for seed := range uint64(30) { // in some of them, the votes arrive before the successor has stored its own

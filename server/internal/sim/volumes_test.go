@@ -230,13 +230,13 @@ func TestActiveNodeWithAFullDiskRefusesNothing(t *testing.T) {
 	}
 }
 
-// Standbys that were never measured tell no volume, like those of an older release. Theirs may be as full as this one.
+// Standbys that were never measured tell no volume. Theirs may be as full as this one.
 func TestStandbysOfAnOlderRelease(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)
 	w.try("held")
 	n := w.nodes[0]
 	n.setSpace(1<<20, 1000)
-	if !n.proc.quorum.MajorityLacksSpace() || !strings.Contains(n.problems(), "node 2 runs an older release") {
+	if !n.proc.quorum.MajorityLacksSpace() || !strings.Contains(n.problems(), "node 2 has not told its space") {
 		t.Errorf("the node counts on volumes that it does not know, or has these problems: %s", n.problems())
 	}
 	w.run(heartbeat)

@@ -5,20 +5,17 @@
 // The rules apply in this order:
 //
 //  1. A request waits at its connection while the node can't know the answer (SPEC.md 12.3).
-//  2. A request that needs a higher cluster version than some node allows is refused (10.1).
-//  3. A request for a key that the client's account may not use is refused (10.5).
-//  4. The node's mode redirects or refuses the request (12.3).
-//  5. A request that needs a cluster version which has not risen yet is refused for now.
-//  6. A request that would add a holder or a waiter is refused at a quota of its account, and at a
+//  2. A request for a key that the client's account may not use is refused (10.5).
+//  3. The node's mode redirects or refuses the request (12.3).
+//  4. A request that would add a holder or a waiter is refused at a quota of its account, and at a
 //     limit of the node. Only the lock table knows whether a request would add one, so it gets the
 //     codes for both cases. An acquire is deferred instead if its refusal could not be sent at once (6.4).
 //
 // The files:
 //
 //   - request.go: the order of the rules, for each kind of request
-//   - refusal.go: permanent and transient refusals, and their texts
+//   - refusal.go: permanent refusals, and the texts of all refusals
 //   - mode.go: what each mode of the node allows, and how long a request is held
-//   - version.go: what the cluster version allows
 //   - account.go: the permissions of accounts
 //   - quota.go: an account's max-held and max-waiting
 //   - maxhold.go: an account's max-hold and max-lease

@@ -13,19 +13,17 @@ import (
 // newMessage has the types of messages by their first byte. The bytes from 0x80 on are
 // frames of the stream.
 var newMessage = [...]func() Message{
-	1: func() Message { return new(Heartbeat) },
-	2: func() Message { return new(Hello) },
-	3: func() Message { return new(Join) },
-	4: func() Message { return new(Ack) },
-	5: func() Message { return new(Prepare) },
-	6: func() Message { return new(Prepared) },
-	7: func() Message { return new(Go) },
-	8: func() Message { return new(Offer) },
-	9: func() Message { return new(Fetch) },
-	// From cluster version 2 on.
+	1:  func() Message { return new(Heartbeat) },
+	2:  func() Message { return new(Hello) },
+	3:  func() Message { return new(Join) },
+	4:  func() Message { return new(Ack) },
+	5:  func() Message { return new(Prepare) },
+	6:  func() Message { return new(Prepared) },
+	7:  func() Message { return new(Go) },
+	8:  func() Message { return new(Offer) },
+	9:  func() Message { return new(Fetch) },
 	10: func() Message { return new(agreed) },
 	11: func() Message { return new(keep) },
-	// For nodes that offer their table, at any cluster version.
 	12: func() Message { return new(descends) },
 }
 

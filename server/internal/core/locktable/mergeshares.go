@@ -8,7 +8,7 @@ import (
 
 const (
 	// A GrantKept in an offer only says that the sender has the grant too. Its token has the bit namesHolder flipped,
-	// which moves its epoch by 34 years. So earlier releases find no such grant, and ignore the row.
+	// which moves its epoch by 34 years. So no grant has such a token.
 	namesHolder = 1 << 62
 	// onlyNamed is the lease of such a grant among the pending rows.
 	onlyNamed = -1

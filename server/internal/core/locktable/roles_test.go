@@ -151,8 +151,10 @@ func TestRoles(t *testing.T) {
 				Nonce: MakeNonce([]byte(genNonce.Draw(t, "nonce"))), Share: genShareOrNone.Draw(t, "share"),
 			}
 			of := replyOrderKey{node, session, string(a.Key)}
-			p.pending[of] = append(p.pending[of], p.tag)
-			p.nodes[node].Acquire(p.now, &a, Refusals{})
+			deferred := p.nodes[node].Acquire(p.now, &a, Refusals{})
+			if !deferred {
+				p.pending[of] = append(p.pending[of], p.tag)
+			}
 			p.after(node, false)
 		}
 		advance := func(t *rapid.T) {

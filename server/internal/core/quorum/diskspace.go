@@ -62,7 +62,7 @@ func (m *Member) stores(p *peer) bool {
 	return m.live(p) && !p.said.Stalled && !m.stuckSince(p.matchedAt)
 }
 
-// volumeOf returns the peer's volume. An older release does not tell it, and counts as having one like this node's.
+// volumeOf returns the peer's volume. A peer that has not measured it yet counts as having one like this node's.
 func (m *Member) volumeOf(p *peer) volume { return cmp.Or(p.said.Volume, m.space.volume) }
 
 // saysShort reports whether the peer has told a volume that is too small for this node's table.
@@ -84,7 +84,7 @@ func (m *Member) spaceProblem() string {
 		case m.saysShort(p):
 			causes = append(causes, fmt.Sprintf("node %d is short of space", p.id))
 		case m.volumeOf(p).isShort(m.space.table):
-			causes = append(causes, fmt.Sprintf("node %d runs an older release, which does not tell its space", p.id))
+			causes = append(causes, fmt.Sprintf("node %d has not told its space", p.id))
 		}
 	}
 	return "new locks are refused, because no majority of the nodes has disk space for them (" + strings.Join(causes, "; ") +

@@ -28,8 +28,7 @@ func (d *disk) repairs() bool { return d.rewrite || d.rewriting }
 func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }
 
 // askForSnapshot asks for one that replaces lost files, or that frees a disk with less room than that of the active
-// node. Only an active node of the releases up to 7eae1296 needs the second request, because it knows only its own room.
-// A request is repeated with each heartbeat, as the active node may change.
+// node. A request is repeated with each heartbeat, as the active node may change.
 func (m *Member) askForSnapshot() {
 	var after uint64
 	switch {

@@ -62,10 +62,9 @@ type Config struct {
 	SnapshotAfter int
 
 	// Read begins a read of the log's files, as wal.Log.From does it, and does not block. The read may run
-	// on any goroutine, but not during a write. ReadEnded must follow it. Without Read, the whole log
-	// stays in memory.
+	// on any goroutine, but not during a write. ReadEnded must follow it.
 	Read func(index uint64, take func(batch []byte) (more bool))
-	// Tail is how many bytes of entries stay in memory otherwise. 0: DefaultTail.
+	// Tail is how many bytes of entries stay in memory. 0: DefaultTail.
 	Tail int
 
 	// Rewrite replaces all files of the log with the batches, which come with their indexes. It is a

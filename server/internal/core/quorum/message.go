@@ -16,7 +16,7 @@ import (
 const (
 	payloadHeartbeat = 0x20
 	payloadRaft      = 0x21 // messages of the engine, each after its length
-	payloadKeep      = 0x22 // from cluster version 2 on: the handoff that follows is an operator's
+	payloadKeep      = 0x22 // the handoff that follows is an operator's
 	payloadSnapshot  = 0x23 // from version 4 on: the sender needs a snapshot that begins after this index
 )
 
@@ -34,7 +34,7 @@ type heartbeat struct {
 	Applied     uint64 // index of the last entry in its table
 	Clock       uint64 // in the last committed entry, in whole seconds
 	Epoch       uint64 // the highest that it knows: its number, and the node in the lowest four bits
-	Volume      volume // of its log. It is sent above the bits of Epoch, where older releases don't look.
+	Volume      volume // of its log. It is sent above the bits of Epoch.
 	Clients     [2]uint64
 	Timeout     uint64 // its failure timeout in ns
 	Incarnation uint64 // a random number of its process

@@ -80,7 +80,7 @@ func (m *Member) hasTable() bool { return m.table.complete && !m.readsBack() }
 
 // trimTail leaves old entries to the disk, unless the files are being repaired from memory.
 func (m *Member) trimTail() {
-	if m.cfg.Read == nil || m.disk.repairs() {
+	if m.disk.repairs() {
 		return
 	}
 	upTo := m.table.at

@@ -109,7 +109,7 @@ func (n *singleNode) run(d time.Duration) {
 
 func (n *singleNode) stored() State {
 	n.t.Helper()
-	state, err := Load(n.batches)
+	state, err := load(n.batches)
 	if err != nil {
 		n.t.Fatal(err)
 	}

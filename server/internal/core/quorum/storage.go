@@ -86,16 +86,7 @@ func appendEntry(buf []byte, e *pb.Entry) []byte {
 	return append(buf, e.GetData()...)
 }
 
-// Load reads the state from the batches on the disk. It refuses those of a later release.
-func Load(batches [][]byte) (s State, err error) {
-	l := Loader{Tail: math.MaxInt}
-	for _, b := range batches {
-		l.Add(b)
-	}
-	return l.State()
-}
-
-// Loader is Load for a log that need not fit into memory. A member with its state needs Config.Read.
+// Loader reads the state from the batches on the disk, which need not fit into memory. It refuses those of a later release.
 type Loader struct {
 	Tail   int // as in Config
 	Newest int // the highest version that it reads; 0: versions.Newest. The simulator plays the next release.

@@ -53,7 +53,7 @@ func TestLoad(t *testing.T) {
 		{"a truncated version", [][]byte{{itemVersion}}, 0, 0, 0, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s, err := Load(c.batches)
+			s, err := load(c.batches)
 			if (err != nil) != c.fails || err != nil && !errors.Is(err, errState) {
 				t.Fatalf("Load returned %v", err)
 			}
@@ -72,7 +72,7 @@ func TestLoad(t *testing.T) {
 func TestLoadCut(t *testing.T) {
 	whole := appendHard(appendBase(AppendID(nil, 77), itemReplaced, base(1)), hard(300, 2))
 	whole = append(whole, entries(2, 3, 1)...)
-	s, err := Load([][]byte{whole})
+	s, err := load([][]byte{whole})
 	if err != nil || s.ID != 77 {
 		t.Fatalf("got the identity %d, error %v", s.ID, err)
 	}
@@ -80,7 +80,7 @@ func TestLoadCut(t *testing.T) {
 		t.Error(diff)
 	}
 	for cut := range whole {
-		_, _ = Load([][]byte{whole[:cut]})
+		_, _ = load([][]byte{whole[:cut]})
 	}
 }
 
@@ -110,4 +110,12 @@ func TestForceNewClusterNeedsATable(t *testing.T) {
 			t.Errorf("%s: no error", name)
 		}
 	}
+}
+
+func load(batches [][]byte) (State, error) {
+	var l Loader
+	for _, b := range batches {
+		l.Add(b)
+	}
+	return l.State()
 }

@@ -14,7 +14,7 @@ func TestLogOfALaterRelease(t *testing.T) {
 		"it has version 99":   appendVersion(nil, 99),
 		"an item of kind 127": {127, 1, 2, 3},
 	} {
-		_, err := Load([][]byte{AppendID(nil, NewID(0, 1)), item})
+		_, err := load([][]byte{AppendID(nil, NewID(0, 1)), item})
 		if !errors.As(err, new(*versions.LaterError)) || !strings.Contains(err.Error(), text) {
 			t.Errorf("got %v, want the error for a later release with %q", err, text)
 		}
@@ -25,7 +25,7 @@ func TestLogOfALaterRelease(t *testing.T) {
 func TestKindsOfTheNewestVersion(t *testing.T) {
 	var items []int
 	for kind := range 256 {
-		if _, err := Load([][]byte{{byte(kind)}}); !errors.As(err, new(*versions.LaterError)) {
+		if _, err := load([][]byte{{byte(kind)}}); !errors.As(err, new(*versions.LaterError)) {
 			items = append(items, kind)
 		}
 	}
@@ -37,7 +37,7 @@ func TestKindsOfTheNewestVersion(t *testing.T) {
 func FuzzLoad(f *testing.F) {
 	f.Add(slices.Concat(AppendID(appendVersion(nil, 2), 5), appendBase(nil, itemBase, base(1)), entries(2, 4, 1), appendHard(nil, hard(1, 3))))
 	f.Fuzz(func(t *testing.T, batch []byte) {
-		s, err := Load([][]byte{batch})
+		s, err := load([][]byte{batch})
 		if err != nil {
 			return
 		}

@@ -29,8 +29,7 @@ type Record struct {
 
 // A record is its length in two bytes, its kind in one, and the fields of that kind. The kind is
 // wireEpochTaken, or the locktable.ChangeKind of a change. A change with a value has wireWithValue
-// in its kind, and one with an owner or a way to end has wireWithOwner. Both need the cluster version
-// versions.Values.
+// in its kind, and one with an owner or a way to end has wireWithOwner.
 const (
 	lengthLen      = 2
 	wireEpochTaken = 0x40

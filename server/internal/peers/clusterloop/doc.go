@@ -14,6 +14,6 @@
 //   - wallclock.go: the clock that epochs come from
 //   - bootclock_*.go: the clock that tells of a pause, even if the machine has slept
 //   - handoff.go: the handoff that an operator asks for
-//   - clusterversion.go: passing on the cluster version, and who holds it back
+//   - clusterversion.go: passing on the cluster version, and peers that do not speak it
 //   - status.go: the cluster as operators see it
 package clusterloop

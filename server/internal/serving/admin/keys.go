@@ -134,7 +134,7 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	scope := scopeOf(r)
 	q.Only = scope.filter()
-	// RFC 7240. Earlier releases would refuse a new parameter, and ignore a header.
+	// RFC 7240.
 	q.atOnce = r.Header.Get("Prefer") == "wait=0" && q.Limit <= maxTop
 	kind := s.listings
 	if q.atOnce || q.key != nil {

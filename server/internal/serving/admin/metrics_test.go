@@ -107,8 +107,8 @@ func TestDocument(t *testing.T) {
 			t.Errorf("%s: %v with labels %v, %q; the row is %+v", row.name, f.GetType(), labels, f.GetHelp(), row)
 		}
 	}
-	for name, f := range families {
-		if !known[name] && !strings.HasPrefix(f.GetHelp(), "Deprecated: ") && !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
+	for name := range families {
+		if !known[name] && !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
 			t.Errorf("%s is not described", name)
 		}
 	}

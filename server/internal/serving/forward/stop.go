@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Recovery is how long a client needs between two losses of its connections. The Go client of 27520dbd fails a
+// Recovery is how long a client needs between two losses of its connections. A client may fail a
 // waiting call that loses them twice within 3 s (SPEC.md 12.8).
 const Recovery = 4 * time.Second
 

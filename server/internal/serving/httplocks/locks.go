@@ -77,7 +77,7 @@ type holder struct {
 	Holders  int     `json:"holders"`
 	Value    string  `json:"value,omitempty"`
 	ValueHex string  `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
-	*Holding         // nil if the active node is of an older release
+	*Holding         // nil if the answer lacks these optional fields
 }
 
 // Holding has the fields of SPEC.md 4.9.

@@ -30,7 +30,7 @@
 //   - commit.go, quorum.go: answers that wait for other nodes
 //   - wait.go: how a reader waits, also after a pause of the process
 //   - memory.go: refusing locks when memory is short
-//   - version.go: the profiles that need a cluster version
+//   - version.go: the cluster versions that the settings allow
 //
 // What operators see and do:
 //

@@ -18,7 +18,7 @@ func talkForwarded(t *testing.T, n *Node, tunnelFailed bool) *talk {
 	return &talk{t, ours, bufio.NewReader(ours)}
 }
 
-// The released Go client fails a call that loses its connections twice in a row, if nothing refuses the call in between.
+// A client may fail a call that loses its connections twice in a row, if nothing refuses the call in between.
 func TestYoungConnectionsAreRefusedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := clusterNode(t)

@@ -92,7 +92,7 @@ func (w wall) at(t locktable.Time) time.Time { return w.origin.Add(time.Duration
 
 // client describes a holder or a waiter. The name and an HTTP caller's address belong to the request: the
 // connection may be gone, at another node, or in use for other callers over HTTP. The owner is nil if the request
-// came without a hello, or from another node below cluster version 3.
+// came without a hello.
 func (n *Node) client(s locktable.Session, o *locktable.Owner) Client {
 	client := n.slots.clientOf(s)
 	if o != nil && o.Client != "" {

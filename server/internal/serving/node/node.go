@@ -29,8 +29,8 @@ import (
 )
 
 // The profiles that a node lists in its answer to a hello: Profiles if it runs alone,
-// ClusterProfiles as a member of a cluster, and QuorumProfiles if that needs a majority. Those
-// that need a cluster version follow; see gated.
+// ClusterProfiles as a member of a cluster, and QuorumProfiles if that needs a majority. The profile
+// exit follows on a connection that can be a lifeline.
 const (
 	Profiles        = "core,keep,ping,hello,resume,share"
 	ClusterProfiles = "core,cluster,keep,ping,hello,resume,share"

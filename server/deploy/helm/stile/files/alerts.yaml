@@ -225,20 +225,20 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           runbook: "At the limit the node accepts no more connections; open ones are still served. `stile status` shows CONNECTIONS. Raise the limit (ulimit -n, LimitNOFILE) and restart, one node after the other. A node needs --max-connections and some hundred more."
       - alert: StileCertificateExpiresSoon
-        # The last fifth of the lifetime, and 14 days at most. Older releases don't report the lifetime.
+        # The last fifth of the lifetime, and 14 days at most.
         expr: >-
           stile_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-          unless stile_certificate_expiry_timestamp_seconds - time() >= stile_certificate_lifetime_seconds / 5
+          and stile_certificate_expiry_timestamp_seconds - time() < stile_certificate_lifetime_seconds / 5
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook: "`stile status` shows the file below its tables. Replace it: the node reloads it within 10 s, and logs 'changed file reloaded'. For an authority: add its successor to the files of --tls-client-ca and --tls-ca, then replace the certificates of nodes and clients."
       - alert: StileCertificateExpires
-        # The last tenth of the lifetime, and 2 days at most. Older releases don't report the lifetime.
+        # The last tenth of the lifetime, and 2 days at most.
         expr: >-
           stile_certificate_expiry_timestamp_seconds - time() < 2 * 86400
-          unless stile_certificate_expiry_timestamp_seconds - time() >= stile_certificate_lifetime_seconds / 10
+          and stile_certificate_expiry_timestamp_seconds - time() < stile_certificate_lifetime_seconds / 10
         for: 1m
         labels: {severity: page}
         annotations:

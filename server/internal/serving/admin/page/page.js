@@ -456,13 +456,13 @@ const briefRelease = (release) => release.replace(/^v?\d.*[-.]\d{14}-(?=[0-9a-f]
 
 function nodesOf(e) {
   const c = e.cluster;
-  const self = { ...c, self: true, addr: e.node, reachable: true, release: e.release ?? e.version, max_cluster_version: e.max_cluster_version };
+  const self = { ...c, self: true, addr: e.node, reachable: true, release: e.release, max_cluster_version: e.max_cluster_version };
   return [self, ...c.peers].sort((a, b) => a.rank - b.rank);
 }
 
 function drawNodes(e) {
   const c = e.cluster;
-  set($('nodes-note'), `${c.peers.length ? 'as seen by this node, highest priority first; ' : ''}replication mode ${e.replication ?? 'unknown'}; cluster version ${e.cluster_version}`);
+  set($('nodes-note'), `${c.peers.length ? 'as seen by this node, highest priority first; ' : ''}replication mode ${e.replication}; cluster version ${e.cluster_version}`);
   lists($('nodes'), nodesOf(e), (n) => n.id, () => {
     const li = element('li');
     li.parts = {
@@ -573,7 +573,7 @@ function drawKeys(e) {
 
 const clientText = (c) => c.client || c.addr;
 
-// nameless explains why a holder has no name: it said no hello, or the cluster version is below 3.
+// nameless explains why a holder has no name: it said no hello.
 function nameless(e) { return e.role === 'active' ? 'unknown until it renews its lease' : 'see the active node’s page'; }
 
 function drawList(e) {
