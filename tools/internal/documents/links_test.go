@@ -42,10 +42,9 @@ func TestLinks(t *testing.T) {
 }
 
 // TestPagesAreListed checks that the README leads to each page of the manual, and
-// CONTRIBUTING.md to each of its internals. Only those who upgrade need the page on older releases.
+// CONTRIBUTING.md to each of its internals.
 func TestPagesAreListed(t *testing.T) {
 	texts := documents(t)
-	delete(texts, olderReleases)
 	lists := map[string]string{"docs": "README.md", "docs/internals": "CONTRIBUTING.md"}
 	for path := range texts {
 		if list, ok := lists[filepath.Dir(path)]; ok && !strings.Contains(texts[list], "]("+path) {
@@ -53,8 +52,6 @@ func TestPagesAreListed(t *testing.T) {
 		}
 	}
 }
-
-const olderReleases = "docs/older-releases.md"
 
 // anchorOf returns the anchor that GitHub gives a heading.
 func anchorOf(heading string) string {
@@ -72,7 +69,7 @@ func hasAnchor(text, anchor string) bool {
 }
 
 // TestNamedFiles checks that the files exist through which the documents lead a
-// reader of the code. Those of the server are named from its folder on.
+// reader of the code. Those of the server are named from server/internal on.
 func TestNamedFiles(t *testing.T) {
 	texts := documents(t)
 	pages := map[string]int{"architecture.md": 10, "edge-cases.md": 10, "priority-failover.md": 10, "quorum.md": 10, "formats.md": 3}
@@ -84,7 +81,7 @@ func TestNamedFiles(t *testing.T) {
 		}
 		for _, m := range named {
 			_, inRoot := os.Stat(m[1])
-			_, inServer := os.Stat(filepath.Join("server", m[1]))
+			_, inServer := os.Stat(filepath.Join("server/internal", m[1]))
 			if inRoot != nil && inServer != nil {
 				t.Errorf("%s names %s, which is not there", path, m[1])
 			}

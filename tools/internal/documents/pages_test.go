@@ -60,9 +60,6 @@ func TestUserPagesNameNoCommit(t *testing.T) {
 	commits := "\n" + git(t, "rev-list", "HEAD")
 	hex := regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	for path, text := range userPages(t) {
-		if path == olderReleases {
-			continue
-		}
 		for _, word := range hex.FindAllString(text, -1) {
 			if strings.ContainsAny(word, "abcdef") && strings.Contains(commits, "\n"+word) {
 				t.Errorf("%s names the commit %s. Only CHANGELOG.md may name one", path, word)
