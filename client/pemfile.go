@@ -10,7 +10,7 @@ import (
 // pemFileTop is far more than a bundle of all public authorities has.
 const pemFileTop = 4 << 20
 
-const wantPEM = "PEM, saved as UTF-8 with LF or CRLF line ends"
+const wantPEM = "PEM, saved as UTF-8 with LF or CRLF line ends, with each -----BEGIN at the start of a line"
 
 // ReadCAFile returns the authorities in a PEM file, which may begin with a byte order mark.
 // The errors begin with the file's name.
