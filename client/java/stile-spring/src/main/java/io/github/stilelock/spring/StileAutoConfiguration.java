@@ -44,27 +44,27 @@ import org.springframework.util.Assert;
  */
 @AutoConfiguration
 @ConditionalOnProperty(name = "stile.enabled", matchIfMissing = true)
-@EnableConfigurationProperties({StileProperties.class, StuckLockProperties.class})
+@EnableConfigurationProperties(StileProperties.class)
 @Import(HealthConfiguration.class)
 public final class StileAutoConfiguration {
   @Bean
   @ConditionalOnMissingBean
   Stile stile(
       StileProperties properties,
-      StuckLockProperties stuckLocks,
       ObjectProvider<SslBundles> sslBundles,
       ConfigurableEnvironment environment,
       ObjectProvider<StileEventListener> listeners) {
     checkUnit(environment, "stile.connect-timeout");
-    StuckLockProperties.NAMES.forEach(name -> checkUnit(environment, name));
+    checkUnit(environment, "stile.max-hold");
+    checkUnit(environment, "stile.free-after-exit");
     StileBuilder builder = Variables.builder(environment, properties);
     builder.onlyListed(properties.onlyListed());
     builder.fastRelease(properties.fastRelease());
-    if (stuckLocks.maxHold() != null) {
-      builder.maxHold(stuckLocks.maxHold());
+    if (properties.maxHold() != null) {
+      builder.maxHold(properties.maxHold());
     }
-    if (stuckLocks.freeAfterExit() != null) {
-      builder.freeAfterExit(stuckLocks.freeAfterExit());
+    if (properties.freeAfterExit() != null) {
+      builder.freeAfterExit(properties.freeAfterExit());
     }
     listeners
         .orderedStream()
@@ -84,8 +84,7 @@ public final class StileAutoConfiguration {
   @Bean
   static ConfigurationPropertiesBindHandlerAdvisor stileReadsItsOwnDurations(
       ConfigurableEnvironment environment) {
-    return parent ->
-        StuckLockProperties.markingAsKnown(Variables.leavingDurations(parent, environment));
+    return parent -> Variables.leavingDurations(parent, environment);
   }
 
   private static StileEventListener both(StileEventListener first, StileEventListener second) {

@@ -5,7 +5,6 @@ import java.time.Duration;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
-import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /**
@@ -24,6 +23,8 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param connectTimeout How long TCP, TLS and the hello may take at one IP address.
  * @param enabled Whether to provide the client and the registries.
  * @param fastRelease Whether the end of a block does not wait for the answer to its release.
+ * @param maxHold Time after which a held lock counts as lost, and is no longer renewed.
+ * @param freeAfterExit Time after the end of this process at which the servers free its keys.
  */
 @ConfigurationProperties(prefix = "stile", ignoreUnknownFields = false)
 public record StileProperties(
@@ -38,66 +39,14 @@ public record StileProperties(
     @DefaultValue Registry registry,
     @Nullable Duration connectTimeout,
     @DefaultValue("true") boolean enabled,
-    boolean fastRelease) {
+    boolean fastRelease,
+    @Nullable Duration maxHold,
+    @Nullable Duration freeAfterExit) {
   /** Checks the properties. */
-  @ConstructorBinding
   public StileProperties {
     if (secret != null && secretFile != null) {
       throw new IllegalArgumentException("set only one of stile.secret and stile.secret-file");
     }
-  }
-
-  /** Creates properties without fast release. */
-  public StileProperties(
-      List<String> addresses,
-      @Nullable String name,
-      @Nullable String secret,
-      @Nullable File secretFile,
-      boolean tls,
-      @Nullable String sslBundle,
-      @Nullable Duration retryFor,
-      boolean onlyListed,
-      Registry registry,
-      @Nullable Duration connectTimeout,
-      boolean enabled) {
-    this(
-        addresses,
-        name,
-        secret,
-        secretFile,
-        tls,
-        sslBundle,
-        retryFor,
-        onlyListed,
-        registry,
-        connectTimeout,
-        enabled,
-        false);
-  }
-
-  /** Creates enabled properties with the default connect timeout. */
-  public StileProperties(
-      List<String> addresses,
-      @Nullable String name,
-      @Nullable String secret,
-      @Nullable File secretFile,
-      boolean tls,
-      @Nullable String sslBundle,
-      @Nullable Duration retryFor,
-      boolean onlyListed,
-      Registry registry) {
-    this(
-        addresses,
-        name,
-        secret,
-        secretFile,
-        tls,
-        sslBundle,
-        retryFor,
-        onlyListed,
-        registry,
-        null,
-        true);
   }
 
   /** Returns a description without the secret. */

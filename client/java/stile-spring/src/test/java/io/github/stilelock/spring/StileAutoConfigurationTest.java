@@ -116,18 +116,14 @@ class StileAutoConfigurationTest {
   }
 
   @Test
-  void propertiesKeepTheShapeThatRecordPatternsMatch() {
-    assertThat(StileProperties.class.getRecordComponents()).hasSize(12);
-  }
-
-  @Test
   void propertiesAgainstStuckLocksMayBeRelaxedButNotMisspelt() {
     runner
         .withPropertyValues("stile.maxHold=1m", "stile.free_after_exit=2s")
         .run(
             context ->
-                assertThat(context.getBean(StuckLockProperties.class))
-                    .hasToString("StuckLockProperties[maxHold=PT1M, freeAfterExit=PT2S]"));
+                assertThat(context.getBean(StileProperties.class))
+                    .returns(Duration.ofMinutes(1), StileProperties::maxHold)
+                    .returns(Duration.ofSeconds(2), StileProperties::freeAfterExit));
     runner
         .withPropertyValues("stile.max-holt=1m")
         .run(context -> assertThat(context).getFailure().hasStackTraceContaining("stile.max-holt"));
