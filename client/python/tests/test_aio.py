@@ -181,8 +181,8 @@ def test_once(run: Run) -> None:
             ran.append(lock.token)
 
         key = f"aio-once-{time.monotonic_ns()}"
-        calls = [locks.once(key, 86_400, work, wait=0.5) for _ in range(3)]
-        assert sorted(await asyncio.gather(*calls)) == [False, False, True]
+        calls = [locks.run_once(key, 86_400, work, wait=0.5) for _ in range(3)]
+        assert sorted(map(bool, await asyncio.gather(*calls))) == [False, False, True]
         assert len(ran) == 1
 
     run(test)

@@ -223,12 +223,12 @@ def test_once_per_period(stile_node: str) -> None:
     ran: list[int] = []
     for _ in range(3):
         with stile.Client(stile_node) as locks:  # as a program that cron starts
-            served(lambda: locks.once("nightly", 86_400, lambda lock: ran.append(lock.token), wait=0.1))
+            served(lambda: locks.run_once("nightly", 86_400, lambda lock: ran.append(lock.token), wait=0.1))
     assert len(ran) == 1, "the key stays held when the program that did the work has ended"
 
 
 def test_once_ends_with_its_period(locks: stile.Client) -> None:
-    assert locks.once("often", 3, lambda lock: None)
+    assert locks.run_once("often", 3, lambda lock: None)
     with locks.lock("often", wait=20):
         pass
 
@@ -238,16 +238,16 @@ def test_once_is_tried_again_when_it_fails(locks: stile.Client) -> None:
         raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
-        locks.once("retried", timedelta(hours=1), fail)
-    assert locks.once("retried", timedelta(hours=1), lambda lock: None)
+        locks.run_once("retried", timedelta(hours=1), fail)
+    assert locks.run_once("retried", timedelta(hours=1), lambda lock: None)
 
 
 def test_once_refuses_a_period_that_the_servers_can_not_keep(locks: stile.Client) -> None:
     ran: list[object] = []
     with pytest.raises(ValueError, match="a key be held for 86400 s at most"):
-        locks.once("weekly", timedelta(days=7), ran.append)
+        locks.run_once("weekly", timedelta(days=7), ran.append)
     with pytest.raises(ValueError, match="a millisecond or more"):
-        locks.once("weekly", 0, ran.append)
+        locks.run_once("weekly", 0, ran.append)
     assert not ran
     assert becomes_free(locks, "weekly")
 
@@ -480,7 +480,7 @@ def test_coroutines_are_refused_as_work(locks: stile.Client) -> None:
     with pytest.raises(TypeError, match="AsyncClient"):
         locks.lead("job", work)
     with pytest.raises(TypeError, match="AsyncClient"):
-        locks.once("job", 3600, lambda lock: work(lock))
+        locks.run_once("job", 3600, lambda lock: work(lock))
     assert becomes_free(locks, "job")
 
 
@@ -525,6 +525,6 @@ def test_once_looks_for_a_server_for_longer_than_it_waits(node: Server) -> None:
     restart.start()
     try:
         with stile.Client(node.addresses, retry_for=60) as locks:
-            assert locks.once("job", 3600, lambda lock: None, wait=0.1)
+            assert locks.run_once("job", 3600, lambda lock: None, wait=0.1)
     finally:
         restart.join()

@@ -156,7 +156,7 @@ def with_release(lock: stile.Lock, work: Callable[[Any], object]) -> None:
 FORMS: dict[str, Callable[[Any, Any], Any]] = {
     "locked": lambda locks, work: locks.locked("door")(work)(None),
     "run_if_free": lambda locks, work: locks.run_if_free("door", work),
-    "once": lambda locks, work: locks.once("door", 3600, work),
+    "once": lambda locks, work: locks.run_once("door", 3600, work),
 }
 BLOCKING_FORMS = FORMS | {
     "lock": lambda locks, work: in_block(locks.lock("door"), work),

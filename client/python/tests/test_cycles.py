@@ -48,8 +48,8 @@ CALLS: dict[str, Callable[[Any, Server, Any], Any]] = {
     "resume": lambda locks, node, lock: locks.resume("free", 1),
     "keep": lambda locks, node, lock: broken(node, lock).keep(),
     "release": lambda locks, node, lock: broken(node, lock).release(),
-    "long period": lambda locks, node, lock: locks.once("job", 700_000, print),
-    "failed work": lambda locks, node, lock: locks.once("job", 60, fail),
+    "long period": lambda locks, node, lock: locks.run_once("job", 700_000, print),
+    "failed work": lambda locks, node, lock: locks.run_once("job", 60, fail),
     "lead": lambda locks, node, lock: locks.lead("no key", print),
 }
 

@@ -52,7 +52,7 @@ def test_waits_and_holds(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> No
         assert told(events) == ["wait a", "wait c", "hold a", "hold c"]
         locks.resume(*locks.acquire("a").detach()).release()
         assert told(events) == ["wait a", "hold a", "hold a"]
-        assert [locks.once("job", 3600, lambda lock: None) for _ in range(2)] == [True, False]
+        assert [locks.run_once("job", 3600, lambda lock: None).status for _ in range(2)] == ["ran", "skipped"]
         assert told(events) == ["wait job", "hold job", "wait job NotGranted"]
         assert threads == {threading.get_ident()}
         lock = locks.acquire("left")
@@ -70,7 +70,7 @@ def test_tasks(stile_node: str) -> None:
                 with pytest.raises(stile.NotGranted):
                     await locks.acquire_all(["a", "b"], wait=0.05)
             await (await locks.acquire_all(["b", "c"])).release()
-            await locks.once("job", 3600, lambda lock: asyncio.sleep(0))
+            await locks.run_once("job", 3600, lambda lock: asyncio.sleep(0))
 
     asyncio.run(main())
     first = ["wait a", "wait a CancelledError", "wait a NotGranted", "hold a"]

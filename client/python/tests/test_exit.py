@@ -119,7 +119,7 @@ if os.fork() == 0:
 def test_only_untied_keys_outlive_the_process(scene: Scene) -> None:
     code = """
 locks.acquire("passed", lease=600).detach()
-locks.once("job", 600, lambda lock: None, share=2)
+locks.run_once("job", 600, lambda lock: None, share=2)
 driver = locks._driver
 while driver.machine.lifelines.expect_answers or not all(link.armed for link in driver._lifeline_sockets.open):
     time.sleep(0.01)

@@ -60,7 +60,7 @@ def test_calls_that_would_wait_for_their_own_thread_are_refused(stile_node: str)
             lambda: locks.resume("held", lock.token),
             lambda: locks.holder("door"),
             lambda: next(locks.watch("door")),
-            lambda: locks.once("door", 60, print),
+            lambda: locks.run_once("door", 60, print),
             lambda: locks.lead("door", print),
         ]
         for call in calls:

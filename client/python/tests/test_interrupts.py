@@ -191,7 +191,7 @@ def test_a_time_limit_in_the_hook(stile_node: str, handler: Callable[..., object
         calls: list[tuple[str, Callable[[], object]]] = [
             ("wait", lambda: locks.acquire("door")),
             ("wait", lambda: locks.acquire_all(["door", "gate"])),
-            ("wait", lambda: locks.once("door", 60, print)),
+            ("wait", lambda: locks.run_once("door", 60, print)),
             ("wait", lambda: locks.lead("door", lambda lock: locks.close())),
             ("hold", lambda: locks.acquire("door").release()),
             ("hold", lambda: locks.acquire_all(["door", "gate"]).release()),
@@ -204,5 +204,5 @@ def test_a_time_limit_in_the_hook(stile_node: str, handler: Callable[..., object
 
         interrupted.append("hold")
         with handling(handler), pytest.raises(SoftTimeLimitExceeded):
-            locks.once("job", 60, lambda lock: None)
+            locks.run_once("job", 60, lambda lock: None)
         until(lambda: locks.run_once("job", 60, print, wait=0).status == "skipped")

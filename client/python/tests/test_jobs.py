@@ -34,11 +34,11 @@ def test_a_job_that_lost_its_lock_ran_but_is_not_recorded(node: Server, known: b
     async def main() -> None:
         async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
             with pytest.raises(stile.LeaseLost, match=NOT_RECORDED):
-                await locks.once("job", 3600, async_work, share=share)
+                await locks.run_once("job", 3600, async_work, share=share)
 
     asyncio.run(main())
     with stile.Client(node.addresses, retry_for=60) as locks, pytest.raises(stile.LeaseLost, match=NOT_RECORDED):
-        locks.once("job", 3600, work, share=share)
+        locks.run_once("job", 3600, work, share=share)
 
 
 def test_an_error_of_the_job_stays_as_it_is(stile_node: str) -> None:
@@ -46,7 +46,7 @@ def test_an_error_of_the_job_stays_as_it_is(stile_node: str) -> None:
         raise stile.LeaseLost("of another lock")
 
     with stile.Client(stile_node, retry_for=60) as locks, pytest.raises(stile.LeaseLost, match=r"^of another lock$"):
-        locks.once("job", 3600, work)
+        locks.run_once("job", 3600, work)
 
 
 async def swallows(lock: object) -> None:
@@ -92,7 +92,7 @@ def test_a_job_that_was_asked_to_stop_is_not_done(
 ) -> None:
     async def main() -> None:
         async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
-            task = asyncio.create_task(locks.once("job", 3600, work))
+            task = asyncio.create_task(locks.run_once("job", 3600, work))
             await asyncio.wait([task])
             assert task.cancelled() != done
             result = await locks.run_once("job", 3600, lambda lock: asyncio.sleep(0), wait=30)
@@ -105,6 +105,6 @@ def test_a_task_that_was_cancelled_before_can_run_a_job(node: Server) -> None:
     async def main() -> None:
         async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
             await swallows(None)
-            assert await locks.once("job", 3600, lambda lock: asyncio.sleep(0))
+            assert await locks.run_once("job", 3600, lambda lock: asyncio.sleep(0))
 
     asyncio.run(main())

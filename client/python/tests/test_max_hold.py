@@ -58,7 +58,7 @@ FORMS: dict[str, Callable[..., object]] = {
     "lock_all": lambda locks, work, **options: enter(locks.lock_all(["door", "gate"], **options), work),
     "locked": lambda locks, work, **options: locks.locked("door", **options)(lambda: work(locks.current_lock()))(),
     "run_if_free": lambda locks, work, **options: locks.run_if_free("door", work, wait=60, **options),
-    "once": lambda locks, work, **options: locks.once("door", 60, work, **options),
+    "once": lambda locks, work, **options: locks.run_once("door", 60, work, **options),
     "resume": lambda locks, work, **options: enter(
         locks.resume(*locks.acquire("door", max_hold=math.inf).detach(), **options), work
     ),

@@ -346,8 +346,8 @@ def test_with_a_real_server(stile_node: str) -> None:
         assert result.at
         assert result.until
         assert timedelta(minutes=58) < result.until - result.at <= timedelta(hours=1)
-        assert locks.once("daily", "day", lambda lock: None, zone="Europe/Madrid")
-        assert locks.once("hourly", "hour", lambda lock: None, zone="Asia/Kolkata")
+        assert locks.run_once("daily", "day", lambda lock: None, zone="Europe/Madrid")
+        assert locks.run_once("hourly", "hour", lambda lock: None, zone="Asia/Kolkata")
         for period, zone in (
             ("year", None),
             ("7 minutes", None),
@@ -356,7 +356,7 @@ def test_with_a_real_server(stile_node: str) -> None:
             (3600, "UTC"),
         ):
             with pytest.raises(ValueError, match=r"period|zone"):
-                locks.once("job", period, work, zone=zone)
+                locks.run_once("job", period, work, zone=zone)
 
 
 def test_the_rounded_end_of_a_minute_needs_no_probe(monkeypatch: pytest.MonkeyPatch) -> None:

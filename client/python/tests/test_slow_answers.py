@@ -217,7 +217,7 @@ def test_every_form_waits_for_its_answer(stile_node: str) -> None:
             return locks.locked(key, wait=wait, skip_if_busy=True)(work)()
         if form == "run_if_free":
             return locks.run_if_free(key, work, wait=wait)
-        return locks.once(key, 60, work, wait=wait)
+        return locks.run_once(key, 60, work, wait=wait)
 
     async def ran(locks: Any, form: str, wait: float | timedelta, is_free: bool, key: str) -> bool:
         if not is_free:

@@ -8,8 +8,6 @@ import importlib.util
 import re
 from pathlib import Path
 
-import pytest
-
 import stile_lock
 
 ROOT = Path(stile_lock.__file__).parent
@@ -58,9 +56,3 @@ def test_the_driver_does_not_import_the_api() -> None:
     below = folder("_driver") | folder("_machine") | VALUES
     for module in folder("_driver"):
         assert imports_of(module) & FILES.keys() <= below, module
-
-
-@pytest.mark.parametrize("name", ["_base.Detached", "_events.Event", "_holder.Holder", "_once.OnceResult"])
-def test_a_value_keeps_the_name_that_its_pickles_have(name: str) -> None:
-    module, kind = name.split(".")
-    assert getattr(stile_lock, kind).__module__ == f"stile_lock.{module}"

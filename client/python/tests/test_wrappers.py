@@ -59,11 +59,14 @@ def test_work_that_would_begin_later_is_refused(node: Server) -> None:
     with stile.Client(node.addresses, retry_for=60) as locks:
         for func, kind in [*LAZY, (logged(coroutine), "a coroutine")]:
             calls = [decorate(func) for decorate in decorators(locks)]
-            calls += [functools.partial(locks.once, "door", 3600, func), functools.partial(locks.lead, "door", func)]
+            calls += [
+                functools.partial(locks.run_once, "door", 3600, func),
+                functools.partial(locks.lead, "door", func),
+            ]
             for call in calls:
                 with pytest.raises(TypeError, match=f"returned {kind}, which would run after the release"):
                     call()
-        assert locks.once("door", 3600, lambda lock: None), "no period was recorded as done"
+        assert locks.run_once("door", 3600, lambda lock: None), "no period was recorded as done"
 
 
 def test_asyncio_refuses_work_that_would_begin_later(stile_node: str) -> None:
@@ -87,10 +90,10 @@ def test_asyncio_refuses_work_that_would_begin_later(stile_node: str) -> None:
                         decorate(func)
                 for work in (func, returning(func)):
                     with pytest.raises(TypeError, match="after the release"):
-                        await locks.once("door", 3600, work)
+                        await locks.run_once("door", 3600, work)
                     with pytest.raises(TypeError, match="after the release"):
                         await locks.lead("door", work)
-            assert await locks.once("door", 3600, lambda lock: asyncio.sleep(0)), "no period was recorded as done"
+            assert await locks.run_once("door", 3600, lambda lock: asyncio.sleep(0)), "no period was recorded as done"
 
     asyncio.run(main())
 
@@ -115,7 +118,7 @@ def test_a_map_is_returned_with_one_warning(stile_node: str, lazy: Any) -> None:
         with stile.Client(stile_node, retry_for=60) as locks:
             for decorate in decorators(locks):
                 assert list(decorate(send_all)()) == ["a"]
-            assert locks.once("job", 3600, send_once)
+            assert locks.run_once("job", 3600, send_once)
         asyncio.run(main())
     assert [
         str(warning.message).rpartition("<locals>.")[2] for warning in caught if warning.category is UserWarning
@@ -159,7 +162,7 @@ def test_asyncio_runs_a_hidden_coroutine_under_the_lock(node: Server) -> None:
             for decorate in decorators(locks):
                 assert await decorate(logged(look))()
                 assert await decorate(Job())()
-            assert await locks.once("door", 3600, forgets_to_await)
+            assert await locks.run_once("door", 3600, forgets_to_await)
 
     asyncio.run(main())
     assert seen == [True] * 7
@@ -178,8 +181,8 @@ def test_a_lock_is_held_until_a_future_is_done(node: Server) -> None:
             assert future.result()
             until(lambda: not node.is_held("door"))
         with pytest.raises(ZeroDivisionError):
-            locks.once("door", 3600, lambda lock: pool.submit(lambda: 1 / 0))
-        assert locks.once("door", 3600, lambda lock: None), "the failed job was not recorded"
+            locks.run_once("door", 3600, lambda lock: pool.submit(lambda: 1 / 0))
+        assert locks.run_once("door", 3600, lambda lock: None), "the failed job was not recorded"
 
 
 def test_a_lock_is_held_until_a_task_is_done(node: Server) -> None:
@@ -194,7 +197,7 @@ def test_a_lock_is_held_until_a_task_is_done(node: Server) -> None:
                 task.cancel()
                 await (await locks.acquire("door", wait=10)).release()
         with stile.Client(node.addresses, retry_for=60) as threads, pytest.raises(TypeError, match="AsyncClient"):
-            threads.once("door", 3600, lambda lock: asyncio.get_running_loop().create_future())
+            threads.run_once("door", 3600, lambda lock: asyncio.get_running_loop().create_future())
 
     asyncio.run(main())
 
@@ -224,5 +227,5 @@ def test_a_value_that_can_be_awaited_is_returned(stile_node: str) -> None:
     with stile.Client(stile_node, retry_for=60) as locks:
         for decorate in decorators(locks):
             assert decorate(lambda: cache)() is cache
-        assert locks.once("job", 3600, lambda lock: cache)
+        assert locks.run_once("job", 3600, lambda lock: cache)
     asyncio.run(main())

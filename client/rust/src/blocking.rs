@@ -145,15 +145,6 @@ impl Acquire<Client> {
         block_on(self.client.turns(), self.into_async().lead(async |term| work.borrow_mut()(term)))
     }
 
-    /// An older form of `run_once`, which returns `None` if `work` did not run here. Use `run_once` instead.
-    pub fn once<T, E: From<Error>>(
-        self,
-        period: Duration,
-        work: impl FnOnce(&Lock) -> Result<T, E>,
-    ) -> Result<Option<T>, E> {
-        block_on(self.client.turns(), self.into_async().once(period, async |lock| work(lock)))
-    }
-
     /// Runs `work` on one machine per `period`, and tells what became of it.
     ///
     /// `work` that stops early, as for a signal, must return an error. Otherwise it counts as done.
@@ -163,15 +154,6 @@ impl Acquire<Client> {
         work: impl FnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Outcome<T>, E> {
         block_on(self.client.turns(), self.into_async().run_once(period, async |lock| work(lock)))
-    }
-
-    /// An older name of `run_once`. Use `run_once` instead.
-    pub fn once_per<T, E: From<Error>>(
-        self,
-        period: impl Into<Period>,
-        work: impl FnOnce(&Lock) -> Result<T, E>,
-    ) -> Result<Outcome<T>, E> {
-        self.run_once(period, work)
     }
 
     /// Takes over a lock that its holder has [detached](Lock::detach). Fails if another caller has

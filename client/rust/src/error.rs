@@ -200,7 +200,7 @@ impl Error {
         self
     }
 
-    /// Says that this error came after the job of `once` was done (SPEC.md 13.23).
+    /// Says that this error came after the job of `run_once` was done (SPEC.md 13.23).
     pub(crate) fn unrecorded(mut self, key: &str) -> Self {
         self.message = format!(
             "the job ran, but that is not recorded, so it may run again in this period: {self}"

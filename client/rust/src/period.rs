@@ -1,4 +1,4 @@
-//! The periods of `once` (SPEC.md 13.23).
+//! The periods of `run_once` (SPEC.md 13.23).
 
 use std::time::{Duration, SystemTime};
 

@@ -58,7 +58,7 @@ export function parseRecord(value = ""): { by: string; at: Date; until: Date } |
 	return kind === "once" && isExact ? { by: field("by"), at, until } : undefined;
 }
 
-/** One call of `once`. */
+/** One call of `runOnce`. */
 export class Job<L extends JobLock> {
 	private period: Period;
 	private readonly waitMs: number;

@@ -1,4 +1,4 @@
-/** The periods of `once` (SPEC.md 13.23). Times are milliseconds since 1970. */
+/** The periods of `runOnce` (SPEC.md 13.23). Times are milliseconds since 1970. */
 import { inspect } from "node:util";
 import { checkOptions, toMs } from "./options.js";
 

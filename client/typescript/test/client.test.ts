@@ -239,7 +239,7 @@ test("once runs on one machine per period, and again where it failed", async () 
 	const day = 86_400_000;
 	const run = async (fails: boolean) => {
 		await using locks = connect(world.server.address); // as a program that cron starts
-		return await locks.once(
+		return await locks.runOnce(
 			"nightly",
 			day,
 			() => {
@@ -253,13 +253,13 @@ test("once runs on one machine per period, and again where it failed", async () 
 		served(() => run(true)),
 		/disk full/,
 	);
-	assert.equal(await served(() => run(false)), true);
-	assert.equal(await served(() => run(false)), false);
+	assert.equal((await served(() => run(false))).outcome, "ran");
+	assert.equal((await served(() => run(false))).outcome, "skipped");
 	assert.equal(runs, 2);
-	assert.equal(await world.locks.once("often", 3000, () => {}), true);
+	assert.equal((await world.locks.runOnce("often", 3000, () => {})).outcome, "ran");
 	await world.locks.acquire("often");
 	await assert.rejects(
-		world.locks.once("never", 0, () => {}),
+		world.locks.runOnce("never", 0, () => {}),
 		RangeError,
 	);
 });
@@ -320,7 +320,7 @@ test("what can't be sent is refused before anything is sent", async () => {
 		await assert.rejects(locks.acquire("door", options as never), TypeError);
 	}
 	await assert.rejects(
-		locks.once("weekly", 7 * 86_400_000, () => {}),
+		locks.runOnce("weekly", 7 * 86_400_000, () => {}),
 		/--max-lease/,
 	);
 	assert.throws(() => connect(undefined as never), /no address/);
@@ -432,5 +432,5 @@ test("the test server grants permits and read locks", async () => {
 
 test("once looks for a server for longer than it waits", async () => {
 	await using world = await start({ secret: () => sleep(500, "slow"), retryForMs: 60_000 });
-	assert.equal(await world.locks.once("job", 3_600_000, () => {}, { waitMs: 100 }), true);
+	assert.equal((await world.locks.runOnce("job", 3_600_000, () => {}, { waitMs: 100 })).outcome, "ran");
 });

@@ -96,7 +96,7 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 					locks.lock("lock", work),
 					locks.runIfFree("if-free", work),
 					locks.lockAll(["one", "two"], work),
-					locks.once("once", 60_000, work),
+					locks.runOnce("once", 60_000, work),
 					byHand("release", "release"),
 					byHand("using", Symbol.asyncDispose),
 					locks.lead("lead", work),

@@ -87,7 +87,7 @@ test("a real node carries values, wakes a watcher, and keeps the record of a job
 		const value = Buffer.from(Array.from({ length: 255 }, (_, i) => i));
 		const [{ value: seen }, lock] = await Promise.all([watch.next(), locks.acquire("leader", { value })]);
 		assert.deepEqual([seen?.token, seen?.bytes], [lock.token, value]);
-		assert.equal(await locks.once("job", 3_600_000, () => {}), true);
+		assert.equal((await locks.runOnce("job", 3_600_000, () => {})).outcome, "ran");
 		const second = await locks.runOnce("job", 3_600_000, () => assert.fail("it ran twice"));
 		assert.ok(second.outcome === "skipped" && second.by === "me");
 	});

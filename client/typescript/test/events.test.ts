@@ -84,7 +84,7 @@ test("each way to end a lock gives one hold, and a loss is told once", async () 
 	const { token } = (await locks.acquire("c")).detach();
 	await (await locks.resume("c", token)).release();
 	assert.deepEqual(world.told(), ["wait c", "hold c", "hold c"]);
-	await locks.once("d", 3_600_000, () => {});
+	await locks.runOnce("d", 3_600_000, () => {});
 	assert.deepEqual(world.told(), ["wait d", "hold d"]);
 	await locks.acquire("e");
 	await locks.close();

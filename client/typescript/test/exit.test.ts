@@ -68,7 +68,7 @@ for (const hasTls of [false, true]) {
 			await logged();
 			(await locks.resume("passed", token)).detach();
 			await logged();
-			await Promise.all([logged(), locks.once("job", 600_000, () => {}, { share: 2 })]);
+			await Promise.all([logged(), locks.runOnce("job", 600_000, () => {}, { share: 2 })]);
 			done();
 			clearTimeout(alive)`;
 		await holder("door", code);

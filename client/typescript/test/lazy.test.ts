@@ -33,7 +33,6 @@ function blocksOf(locks: Client, key = "k"): Record<string, (work: () => unknown
 		lockAll: (work) => locks.lockAll([key, "l"], work),
 		runIfFree: (work) => locks.runIfFree(key, work, { waitMs: 30_000 }),
 		runOnce: (work) => locks.runOnce(key, 60_000, work),
-		once: (work) => locks.once(key, 60_000, work),
 		lead: (work) => locks.lead(key, work),
 	};
 }
@@ -56,7 +55,7 @@ test("every block refuses work that is or returns a generator, and leaves its ke
 });
 
 test("every block warns if its work returns an Observable, or an array of promises", async () => {
-	for (const name of ["lock", "lockAll", "runIfFree", "runOnce", "once", "lead"]) {
+	for (const name of ["lock", "lockAll", "runIfFree", "runOnce", "lead"]) {
 		await using server = await startTestServer();
 		const warnings: string[] = [];
 		await using locks = connect(server.address, keeping(warnings));

@@ -136,7 +136,7 @@ test("every form has the limit, and its key passes on when the work has ended", 
 		for (const form of [
 			() => locks.lock("door", lost, { maxHoldMs }),
 			() => locks.lockAll(["door", "gate"], lost, { maxHoldMs }),
-			() => locks.once("door", 60_000, lost, { maxHoldMs }),
+			() => locks.runOnce("door", 60_000, lost, { maxHoldMs }),
 			async () => (await locks.resume("door", (await take()).detach().token, { maxHoldMs })).run(lost),
 		]) {
 			await assert.rejects(form(), /LeaseLostError.*maxHoldMs of 50/);

@@ -181,7 +181,7 @@ test("with fastRelease, release(), once and a block with a short lease wait for 
 	const calls = {
 		a: async () => (await world.locks.acquire("a")).release(),
 		b: () => world.locks.lock("b", () => {}, { leaseMs: 999 }),
-		c: () => world.locks.once("c", 1, () => sleep(5), { waitMs: 0 }),
+		c: () => world.locks.runOnce("c", 1, () => sleep(5), { waitMs: 0 }),
 	};
 	for (const [key, call] of Object.entries(calls)) {
 		await Promise.all([assert.rejects(call, LeaseLostError), world.answer(`R ${key}`, `E R ${key} not-held`)]);

@@ -314,7 +314,7 @@ test("once tells ran, skipped and busy apart", async () => {
 	const second = await world.other.runOnce("job", 3_600_000, () => {});
 	assert.ok(second.outcome === "skipped" && second.by.endsWith(`:${process.pid}`) && second.at < second.until);
 	await assert.rejects(
-		world.other.once("job", { every: "day", zone: "Mars/Olympus" }, () => {}),
+		world.other.runOnce("job", { every: "day", zone: "Mars/Olympus" }, () => {}),
 		RangeError,
 	);
 });

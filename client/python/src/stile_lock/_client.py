@@ -25,7 +25,6 @@ from ._base import (
     Seconds,
     check_arguments,
     lease_to_ms,
-    newer_options,
     stalled,
     to_key,
     to_keys,
@@ -300,7 +299,7 @@ class Client(BaseClient):
         """
         return Block(
             lambda: self.acquire(
-                key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
+                key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
             ),
             (key,),
         )
@@ -378,7 +377,7 @@ class Client(BaseClient):
             def block(args: Sequence[Any], kwargs: dict[str, Any]) -> Block[Lock]:
                 key = keys.key(args, kwargs)
                 return self.lock(
-                    key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
+                    key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
                 )
 
             @functools.wraps(func)
@@ -506,7 +505,7 @@ class Client(BaseClient):
         failover. The client's retry_for does not extend that time.
         """
         try:
-            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, **newer_options(value, max_hold))
+            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold)
         except NotGranted as error:
             if error.unserved:
                 raise
@@ -532,7 +531,7 @@ class Client(BaseClient):
         """
         check_synchronous(work)
         block = self.lock(
-            key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
+            key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
         )
         with SkipIfBusy() as skip, block as lock:
             skip.granted = True
@@ -554,7 +553,7 @@ class Client(BaseClient):
         listed = list(to_keys(keys).values())
         return Block(
             lambda: self.acquire_all(
-                listed, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
+                listed, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
             ),
             listed,
         )
@@ -747,25 +746,6 @@ class Client(BaseClient):
             self._pause(pauses.after(began))
             if is_short and not self._closed:  # only now is it clear that the program is not stopping
                 report.returned_at_once("lock.lost is set")
-
-    def once(
-        self,
-        key: str | bytes,
-        period: Seconds | str,
-        work: Callable[[Lock], object],
-        *,
-        wait: Seconds | None = ONCE_WAIT,
-        lease: Seconds | None = None,
-        share: int = 1,
-        zone: str | tzinfo | None = None,
-        max_hold: Seconds | None = None,
-    ) -> bool:
-        """An older form of run_once, which returns only whether work(lock) ran here. Use run_once instead."""
-        return bool(
-            self.run_once(
-                key, period, work, wait=wait, lease=lease, share=share, zone=zone, **newer_options("", max_hold)
-            )
-        )
 
     def run_once(
         self,

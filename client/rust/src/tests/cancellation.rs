@@ -118,14 +118,16 @@ async fn several_keys_leave_nothing_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn once_leaves_nothing_behind_after_its_period() {
-    drop_everywhere(3, async |client| client.acquire("door").once(ms(4000), work).await.map(drop))
-        .await;
+    drop_everywhere(3, async |client| {
+        client.acquire("door").run_once(ms(4000), work).await.map(drop)
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn once_leaves_no_probe_behind() {
     drop_everywhere(2, async |client| {
-        let too_long = client.acquire("door").once(2 * HOUR, work).await;
+        let too_long = client.acquire("door").run_once(2 * HOUR, work).await;
         assert_eq!(kind(too_long), ErrorKind::InvalidInput);
         Ok(())
     })

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::Cluster;
 use super::{HOUR, kind, ms, takes};
-use crate::{ErrorKind, Lock, Result};
+use crate::{ErrorKind, Lock, Outcome, Result};
 
 async fn endless<T>(_: &T) -> Result<()> {
     pending().await
@@ -61,7 +61,7 @@ async fn blocks_that_are_polled_again_after_the_close_wait_for_their_releases() 
     let (cluster, client) = Cluster::start().await;
     let mut run = pin!(client.acquire("run").run(endless));
     let mut all = pin!(client.acquire_all(["a", "b"]).run(endless));
-    let mut once = pin!(client.acquire("once").once(ms(60_000), endless));
+    let mut once = pin!(client.acquire("once").run_once(ms(60_000), endless));
     let mut lead = pin!(client.acquire("lead").lead(endless));
     let blocks = async { tokio::join!(&mut run, &mut all, &mut once, &mut lead) };
     timeout(ms(100), blocks).await.unwrap_err();
@@ -100,8 +100,9 @@ async fn record_that_is_on_its_way_is_still_made() {
         cluster.state().active = Some(1);
         client.close().await;
     };
-    let (ran, ()) = tokio::join!(client.acquire("job").once(ms(60_000), job), close);
-    assert_eq!((ran.unwrap(), &*cluster.ops()), (Some(()), "WAF"));
+    let (ran, ()) = tokio::join!(client.acquire("job").run_once(ms(60_000), job), close);
+    assert!(matches!(ran, Ok(Outcome::Ran(()))), "{ran:?}");
+    assert_eq!(cluster.ops(), "WAF");
 }
 
 #[tokio::test(start_paused = true)]

@@ -42,7 +42,7 @@ async fn each_call_has_one_wait_and_each_lock_one_hold() {
 
     let (_cluster, client, heard) = start(false).await;
     client.acquire("a").run(second).await.unwrap();
-    client.acquire("b").once(ms(5000), second).await.unwrap();
+    client.acquire("b").run_once(ms(5000), second).await.unwrap();
     let (key, token) = client.acquire("c").await.unwrap().detach().unwrap();
     assert_eq!(
         heard(),

@@ -19,7 +19,7 @@ async fn nothing(_: &Lock) -> Result<()> {
 async fn record_tells_who_ran_and_ends_with_its_period() {
     let (cluster, other) = Cluster::start().await;
     let client = cluster.connect(Client::builder(ADDRESSES).name("backup@host:17")).await;
-    let once = |client: &Client| client.acquire("report").once_per(ms(60_000), nothing);
+    let once = |client: &Client| client.acquire("report").run_once(ms(60_000), nothing);
     let called = wall_time();
     assert!(matches!(once(&client).await, Ok(Outcome::Ran(()))));
     client.close().await;
@@ -36,7 +36,7 @@ async fn record_tells_who_ran_and_ends_with_its_period() {
 #[tokio::test(start_paused = true)]
 async fn only_a_record_skips_the_job() {
     let (cluster, client) = Cluster::start().await;
-    let once = || client.acquire("report").once_per(ms(60_000), nothing);
+    let once = || client.acquire("report").run_once(ms(60_000), nothing);
     let _holder = client.acquire("report").await.unwrap();
     assert!(matches!(takes(5000, once()).await, Ok(Outcome::Busy)));
     cluster.state().active = None;
@@ -46,7 +46,7 @@ async fn only_a_record_skips_the_job() {
 #[tokio::test(start_paused = true)]
 async fn unconfirmed_record_is_reported_and_never_released() {
     let (cluster, client) = Cluster::start().await;
-    let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+    let once = client.acquire("report").run_once(ms(60_000), async |lock| {
         cluster.state().active = None;
         nothing(lock).await
     });
@@ -76,13 +76,13 @@ async fn each_period_has_one_success_under_faults() {
                 successes.set(successes.get() + u32::from(!fails));
                 if fails { Err(None) } else { Ok(()) }
             };
-            let outcome = client.acquire("report").wait(ms(20_000)).once_per(period, work).await;
+            let outcome = client.acquire("report").wait(ms(20_000)).run_once(period, work).await;
             // Asking again is what a supervisor does after a failure.
             if !matches!(outcome, Ok(Outcome::Ran(()) | Outcome::Skipped(_))) {
                 let work = async |lock: &Lock| {
                     nothing(lock).await.map(|()| successes.set(successes.get() + 1))
                 };
-                client.acquire("report").wait(ms(10_000)).once_per(ms(50_000), work).await.unwrap();
+                client.acquire("report").wait(ms(10_000)).run_once(ms(50_000), work).await.unwrap();
             }
         };
         let seeds = [(); 2].map(|()| Dice(dice.roll(1 << 30)));
@@ -127,7 +127,7 @@ async fn record_of(client: &Client) -> Record {
 #[tokio::test(start_paused = true)]
 async fn caller_that_has_waited_does_not_shorten_the_period() {
     let (_cluster, client) = Cluster::start().await;
-    let once = || client.acquire("report").wait(HOUR).once_per(ms(60_000), nothing);
+    let once = || client.acquire("report").wait(HOUR).run_once(ms(60_000), nothing);
     once().await.unwrap();
     let first = record_of(&client).await;
     sleep(ms(31_000)).await;
@@ -145,7 +145,7 @@ async fn caller_that_has_waited_does_not_shorten_the_period() {
 async fn record_is_sent_until_the_lease_ends() {
     for (outage, is_recorded) in [(25_000, true), (31_000, false)] {
         let (cluster, client) = Cluster::start().await;
-        let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+        let once = client.acquire("report").run_once(ms(60_000), async |lock| {
             cluster.state().active = None;
             nothing(lock).await
         });
@@ -168,7 +168,7 @@ async fn job_whose_lock_was_lost_is_reported_as_not_recorded() {
     // The second job outlasts its period, so it ends with a release.
     for period in [60_000, 50] {
         let (cluster, client) = Cluster::start().await;
-        let once = client.acquire("report").once_per(ms(period), async |lock| {
+        let once = client.acquire("report").run_once(ms(period), async |lock| {
             sleep(ms(100)).await;
             cluster.state().table.break_lock("report");
             nothing(lock).await
@@ -182,7 +182,7 @@ async fn job_whose_lock_was_lost_is_reported_as_not_recorded() {
 #[tokio::test(start_paused = true)]
 async fn record_that_fails_after_its_call_was_dropped_is_logged() {
     let (cluster, client) = Cluster::start().await;
-    let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+    let once = client.acquire("report").run_once(ms(60_000), async |lock| {
         cluster.state().active = None;
         nothing(lock).await
     });
@@ -200,13 +200,13 @@ async fn job_that_was_asked_to_stop_is_not_done() {
         sleep(ms(2000)).await;
         nothing(lock).await
     };
-    timeout(ms(1000), client.acquire("report").once_per(ms(60_000), slow)).await.unwrap_err();
+    timeout(ms(1000), client.acquire("report").run_once(ms(60_000), slow)).await.unwrap_err();
     // The job does not yield, so it returns although the client has closed.
     let closing = async |lock: &Lock| {
         _ = pin!(client.close()).poll(&mut Context::from_waker(Waker::noop()));
         nothing(lock).await
     };
-    let once = client.acquire("report").once_per(ms(60_000), closing);
+    let once = client.acquire("report").run_once(ms(60_000), closing);
     assert_eq!(kind(once.await), ErrorKind::Closed);
     client.close().await;
     assert_eq!((cluster.holder("report"), cluster.ops().contains('F')), (None, false));
@@ -223,7 +223,7 @@ async fn record_from_a_clock_that_is_far_off_is_reported_once() {
         let lock = client.acquire("report").await.unwrap();
         lock.leave(ms(lease * 1000), Some(record.encode())).await.unwrap();
         warnings();
-        client.acquire("report").once_per(ms(60_000), nothing).await.unwrap();
+        client.acquire("report").run_once(ms(60_000), nothing).await.unwrap();
         let warnings = warnings();
         assert_eq!(warnings.len(), usize::from(is_far), "{warnings:?} after {}", cluster.ops());
         assert!(warnings.iter().all(|warning| warning.contains("backup@host:17")));

@@ -5,7 +5,7 @@ use tokio::time::sleep;
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
 use super::{Dice, HOUR, kind, ms, takes};
-use crate::{Client, ErrorKind, Lock, Result};
+use crate::{Client, ErrorKind, Lock, Outcome, Result};
 
 async fn start(fast_release: bool) -> (Cluster, Client) {
     let (cluster, _) = Cluster::start().await;
@@ -227,7 +227,7 @@ async fn runs(client: &Client, form: &str) -> Result<bool> {
     let door = client.acquire("door").wait(ms(0));
     let ran = match form {
         "run_if_free" => door.run_if_free(nothing).await?,
-        "once" => door.once(ms(60_000), nothing).await?,
+        "once" => return Ok(matches!(door.run_once(ms(60_000), nothing).await?, Outcome::Ran(()))),
         _ => {
             client.acquire_all(["door", "gate"]).run_if_free(async |_| Result::<()>::Ok(())).await?
         }

@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use log::{LevelFilter, Log, Metadata, Record};
 use serde_json::Value;
-use stile_lock::{Builder, Client, ErrorKind, Lock, Outcome, Result, blocking};
+use stile_lock::{Builder, Client, Error, ErrorKind, Lock, Outcome, Result, blocking};
 use tokio::runtime::Runtime;
 
 use crate::support::{HOUR, Node, PATIENCE};
@@ -197,18 +197,24 @@ impl Case<'_> {
         lock.detach().map_or("fails", |_| "passes-on").into()
     }
 
-    /// The job only borrows its guard, so it has to pass the lock on to release it.
+    /// The job only borrows its guard, so it has to pass the lock on to release it. Rust returns
+    /// the warning in the outcome.
     fn once_releases_its_lock(&self) -> String {
         let helper = self.node.client();
         let work = |lock: &Lock| {
             let (key, token) = lock.detach()?;
             helper.acquire(key).resume(token)?.blocking_release()
         };
-        let first = call!(&self.client(), &self.key, => once(HOUR; work)).unwrap();
-        let has_warned = self.has_warned("the job ran, but that is not recorded");
-        let second = call!(&self.client(), &self.key, => once(HOUR; nothing)).unwrap();
-        let [first, second] = [first, second].map(|ran| ran.map_or("skipped", |()| "ran"));
-        format!("{first}{},{second}", if has_warned { "-and-warns" } else { "" })
+        let first = call!(&self.client(), &self.key, => run_once(HOUR; work)).unwrap();
+        let second = call!(&self.client(), &self.key, => run_once(HOUR; nothing)).unwrap();
+        let is_explained =
+            |error: &Error| error.to_string().contains("the job ran, but that is not recorded");
+        let names = [first, second].map(|outcome| match outcome {
+            Outcome::Ran(()) => "ran".into(),
+            Outcome::Unrecorded((), error) if is_explained(&error) => "ran-and-warns".into(),
+            outcome => format!("{outcome:?}"),
+        });
+        names.join(",")
     }
 
     fn wait_below_a_millisecond(&self) -> String {

@@ -42,9 +42,10 @@ fn third_caller_finds_two_permits_taken() -> Result<()> {
 fn once_outlasts_its_client() {
     let node = Node::start();
     let once =
-        |wait| node.client().acquire("report").wait(wait).once(HOUR, |_| Result::<()>::Ok(()));
-    assert_eq!(once(PATIENCE).unwrap(), Some(()));
-    assert_eq!((0..100).find_map(|_| once(Duration::ZERO).ok()), Some(None));
+        |wait| node.client().acquire("report").wait(wait).run_once(HOUR, |_| Result::<()>::Ok(()));
+    assert!(matches!(once(PATIENCE), Ok(Outcome::Ran(()))));
+    let second = (0..100).find_map(|_| once(Duration::ZERO).ok());
+    assert!(matches!(second, Some(Outcome::Skipped(_))), "{second:?}");
 }
 
 #[test]
@@ -99,13 +100,13 @@ fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
     let once = |node: &Node| {
         node.client()
             .acquire("report")
-            .once_per(Period::month(Some("UTC")), |_| Result::<()>::Ok(()))
+            .run_once(Period::month(Some("UTC")), |_| Result::<()>::Ok(()))
     };
     assert!(matches!(once(&node)?, Outcome::Ran(())));
     let Outcome::Skipped(record) = once(&node)? else { panic!("not skipped") };
     assert!(record.by.starts_with("live-") && record.at < record.until, "{record:?}");
 
-    let too_long = node.client().acquire("rare").once(HOUR * 745, |_| Result::<()>::Ok(()));
+    let too_long = node.client().acquire("rare").run_once(HOUR * 745, |_| Result::<()>::Ok(()));
     assert_eq!(too_long.unwrap_err().kind(), ErrorKind::InvalidInput);
     Ok(())
 }
@@ -258,8 +259,9 @@ fn max_hold_of_an_account_limits_the_period_of_a_share_but_not_of_a_record() -> 
     std::fs::write(dir.0.join("secret"), "open-sesame-open-sesame").unwrap();
     let node = Node::start_in(dir, "--accounts-file ./accounts");
     let locks = node.builder().secret_file(node.dir.0.join("secret")).connect_blocking()?;
-    let shared = locks.acquire("shop/shared").share(2).once(HOUR, |_| Result::<()>::Ok(()));
+    let shared = locks.acquire("shop/shared").share(2).run_once(HOUR, |_| Result::<()>::Ok(()));
     assert!(shared.unwrap_err().to_string().contains("max-hold"));
-    assert!(locks.acquire("shop/job").once(HOUR, |_| Result::<()>::Ok(()))?.is_some());
+    let job = locks.acquire("shop/job").run_once(HOUR, |_| Result::<()>::Ok(()))?;
+    assert!(matches!(job, Outcome::Ran(())), "{job:?}");
     Ok(())
 }

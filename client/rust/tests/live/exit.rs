@@ -63,7 +63,7 @@ fn program() -> Result<()> {
     DECIDED.wait();
     let request = locks.acquire(&key).lease(HOUR);
     if key == "once" {
-        request.share(2).once(HOUR, |_| Result::<()>::Ok(()))?;
+        request.share(2).run_once(HOUR, |_| Result::<()>::Ok(()))?;
         process::exit(0);
     }
     if key == "exit-in-block" {

@@ -655,28 +655,6 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Calls {@link #once(String, Duration, LockOptions, LockedRunnable)} with the default options.
-   * Use {@link #runOnce(String, Every, LockedRunnable)} instead.
-   */
-  public <E extends Exception> boolean once(String key, Duration period, LockedRunnable<E> work)
-      throws E, InterruptedException {
-    return once(key, period, LockOptions.defaults(), work);
-  }
-
-  /**
-   * An older form of {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period of
-   * {@link Every#of this duration}. Use {@code runOnce} instead. It also tells why the work did not
-   * run, and takes the periods that a scheduled job needs, such as {@link Every#hour}.
-   *
-   * @return whether the work ran here
-   */
-  public <E extends Exception> boolean once(
-      String key, Duration period, LockOptions options, LockedRunnable<E> work)
-      throws E, InterruptedException {
-    return runOnce(key, Every.of(period), options, work) instanceof OnceResult.Ran;
-  }
-
-  /**
    * Calls {@link #runOnce(String, Every, LockOptions, LockedRunnable)} with the default options.
    */
   public <E extends Exception> OnceResult runOnce(String key, Every every, LockedRunnable<E> work)
@@ -714,7 +692,7 @@ public final class Stile implements AutoCloseable {
       String key, Every every, LockOptions options, LockedRunnable<E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
-    options.checkLimitsHolders("once");
+    options.checkLimitsHolders("runOnce");
     Once once = driver.once(options.blockTerms(key), every.period, new RealTime(driver));
     long start = startOfWait();
     OnceResult notHere;

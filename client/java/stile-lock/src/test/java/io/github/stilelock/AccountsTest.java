@@ -24,10 +24,11 @@ class AccountsTest {
     try (TestServer node = new TestServer("--accounts-file", accounts.toString());
         Stile locks = Stile.builder(node.addresses()).secret(SECRET).connect()) {
       var two = LockOptions.defaults().withShare(2);
-      assertThatThrownBy(() -> locks.once("shop/shared", HOUR, two, lock -> {}))
+      assertThatThrownBy(() -> locks.runOnce("shop/shared", Every.of(HOUR), two, lock -> {}))
           .isInstanceOf(IllegalArgumentException.class)
           .hasMessageContaining("max-hold");
-      assertThat(locks.once("shop/job", HOUR, lock -> {})).isTrue();
+      assertThat(locks.runOnce("shop/job", Every.of(HOUR), lock -> {}))
+          .isEqualTo(new OnceResult.Ran());
     }
   }
 
@@ -43,7 +44,8 @@ class AccountsTest {
           .hasMessageContainingAll("bank/boss", "shop");
       assertThatThrownBy(locks.watch("bank/boss")::next).isInstanceOf(ForbiddenException.class);
 
-      assertThat(locks.once("shop/job", HOUR, lock -> {})).isTrue();
+      assertThat(locks.runOnce("shop/job", Every.of(HOUR), lock -> {}))
+          .isEqualTo(new OnceResult.Ran());
       assertThat(locks.runOnce("shop/job", Every.of(HOUR), lock -> {}))
           .isInstanceOf(OnceResult.Skipped.class);
 

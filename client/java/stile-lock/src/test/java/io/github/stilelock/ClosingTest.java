@@ -40,8 +40,9 @@ class ClosingTest extends WithServer {
     blocks.put("call", () -> locks.callLocked("call", LONG, lock -> work()));
     blocks.put("free", () -> locks.runIfFree("free", LONG.withWait(HOUR), lock -> work()));
     blocks.put("group", () -> locks.callAllLocked(List.of("a", "group"), LONG, all -> work()));
-    blocks.put("once", () -> locks.once("once", HOUR, LONG, lock -> work()));
-    blocks.put("permit", () -> locks.once("permit", HOUR, LONG.withShare(2), lock -> work()));
+    blocks.put("once", () -> locks.runOnce("once", Every.of(HOUR), LONG, lock -> work()));
+    blocks.put(
+        "permit", () -> locks.runOnce("permit", Every.of(HOUR), LONG.withShare(2), lock -> work()));
     blocks.put("async", () -> unwrap(locks.callLockedAsync("async", LONG, lock -> startWork())));
     blocks.put(
         "try",

@@ -95,7 +95,7 @@ class EnvironmentTest {
         Stile.fromEnv(wrong).name("own").secret("open-sesame").tls(files.resolve("cert.pem"));
     for (var entry : Map.of("billing", Stile.fromEnv(variables("ec")), "own", own).entrySet()) {
       try (Stile locks = entry.getValue().connect()) {
-        locks.once(entry.getKey(), Duration.ofSeconds(60), lock -> {});
+        locks.runOnce(entry.getKey(), Every.of(Duration.ofSeconds(60)), lock -> {});
         assertThat(locks.holder(entry.getKey()).orElseThrow().value())
             .endsWith("by=" + entry.getKey());
       }

@@ -81,7 +81,7 @@ class ExitTest {
       Stile locks = connect();
       var options = LockOptions.defaults().withLease(HOUR);
       if (key.equals("once")) {
-        locks.once(key, HOUR, options.withShare(2), lock -> {});
+        locks.runOnce(key, Every.of(HOUR), options.withShare(2), lock -> {});
         return;
       }
       StileLock lock = locks.acquire(key, options);
@@ -109,7 +109,7 @@ class ExitTest {
       var options = LockOptions.defaults().withLease(HOUR);
       Stile plain = Program.connect();
       plain.acquire("plain", options);
-      plain.once("recorded", HOUR, options, lock -> {});
+      plain.runOnce("recorded", Every.of(HOUR), options, lock -> {});
       Stile late = Program.connect();
       StileLock lock = late.acquire("late", options);
       Runnable hook =
@@ -152,7 +152,7 @@ class ExitTest {
       Runtime.getRuntime().addShutdownHook(new Thread(locks::close));
       System.out.println("ready");
       if (ops[0].equals("F")) {
-        locks.once("job", HOUR, options, lock -> {});
+        locks.runOnce("job", Every.of(HOUR), options, lock -> {});
       } else {
         locks.acquire("job", options).detach();
       }

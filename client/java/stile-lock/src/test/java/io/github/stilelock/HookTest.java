@@ -55,8 +55,8 @@ class HookTest extends WithServer {
     twice.release();
     twice.close();
     observed.resume("b", observed.acquire("b").detach()).releaseAfter(HOUR);
-    observed.once("c", HOUR, lock -> {});
-    observed.once("c", HOUR, lock -> {});
+    observed.runOnce("c", Every.of(HOUR), lock -> {});
+    observed.runOnce("c", Every.of(HOUR), lock -> {});
     observed.asLock("d").lock();
     observed.asLock("d").unlock();
     observed.acquireAsync("e", DEFAULTS).get().releaseAsync().get();

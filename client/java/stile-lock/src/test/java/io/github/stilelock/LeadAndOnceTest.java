@@ -69,7 +69,7 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void readLocksAreRefused() {
-    assertThatThrownBy(() -> locks.once("job", HOUR, DEFAULTS.shared(), runs::add))
+    assertThatThrownBy(() -> locks.runOnce("job", Every.of(HOUR), DEFAULTS.shared(), runs::add))
         .hasMessageContaining("every machine");
     assertThatThrownBy(() -> locks.lead("boss", DEFAULTS.shared(), runs::add))
         .hasMessageContaining("every machine");
@@ -87,9 +87,14 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void onceHoldsTheKeyForThePeriod() throws Exception {
-    assertThat(locks.once("job", Duration.ofDays(1), runs::add)).isTrue();
-    assertThat(served(() -> locks.once("job", HOUR, DEFAULTS.withWait(Duration.ZERO), runs::add)))
-        .isFalse();
+    assertThat(locks.runOnce("job", Every.of(Duration.ofDays(1)), runs::add))
+        .isEqualTo(new OnceResult.Ran());
+    assertThat(
+            served(
+                () ->
+                    locks.runOnce(
+                        "job", Every.of(HOUR), DEFAULTS.withWait(Duration.ZERO), runs::add)))
+        .isInstanceOf(OnceResult.Skipped.class);
     locks.close();
     assertThat(runs).hasSize(1);
     assertThat(node.isHeld("job")).isTrue();
@@ -99,23 +104,27 @@ class LeadAndOnceTest extends WithServer {
   void onceLooksForAServerForLongerThanItsWait() throws Exception {
     node.kill(0);
     var job =
-        Threads.start(() -> locks.once("job", HOUR, DEFAULTS.withWait(Duration.ZERO), runs::add))
+        Threads.start(
+                () ->
+                    locks.runOnce(
+                        "job", Every.of(HOUR), DEFAULTS.withWait(Duration.ZERO), runs::add))
             .waiting();
     await().during(Duration.ofMillis(600)).until(() -> !job.result().isDone());
   }
 
   @Test
   void onceLetsTheNextTryAfterAFailure() throws Exception {
-    assertThatThrownBy(() -> locks.once("job", HOUR, lock -> Integer.parseInt("x")))
+    assertThatThrownBy(() -> locks.runOnce("job", Every.of(HOUR), lock -> Integer.parseInt("x")))
         .isInstanceOf(NumberFormatException.class);
-    assertThat(locks.once("job", HOUR, runs::add)).isTrue();
+    assertThat(locks.runOnce("job", Every.of(HOUR), runs::add)).isEqualTo(new OnceResult.Ran());
   }
 
   @Test
   void interruptedJobIsNotDone() throws Exception {
-    assertThatThrownBy(() -> locks.once("job", HOUR, lock -> Thread.currentThread().interrupt()))
+    assertThatThrownBy(
+            () -> locks.runOnce("job", Every.of(HOUR), lock -> Thread.currentThread().interrupt()))
         .isInstanceOf(InterruptedException.class);
-    assertThat(locks.once("job", HOUR, runs::add)).isTrue();
+    assertThat(locks.runOnce("job", Every.of(HOUR), runs::add)).isEqualTo(new OnceResult.Ran());
   }
 
   @Test
@@ -128,7 +137,7 @@ class LeadAndOnceTest extends WithServer {
               lock.keepAsync(HOUR).exceptionally(error -> null).join();
             });
     for (LockedRunnable<Exception> job : jobs) {
-      assertThatThrownBy(() -> locks.once("job", HOUR, job))
+      assertThatThrownBy(() -> locks.runOnce("job", Every.of(HOUR), job))
           .isInstanceOf(LeaseLostException.class)
           .hasMessageStartingWith("the job ran, but that is not recorded");
     }
@@ -136,7 +145,7 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void onceRefusesAPeriodThatTheServerWouldShorten() {
-    assertThatThrownBy(() -> locks.once("job", Duration.ofDays(7), runs::add))
+    assertThatThrownBy(() -> locks.runOnce("job", Every.of(Duration.ofDays(7)), runs::add))
         .hasMessageContaining("--max-lease");
     assertThat(runs).isEmpty();
     awaitFree("job");
@@ -163,7 +172,7 @@ class LeadAndOnceTest extends WithServer {
   void onceWithPermitsRunsOnceForEach() throws Exception {
     var two = DEFAULTS.withShare(2).withWait(Duration.ofMillis(200));
     for (int i = 0; i < 3; i++) {
-      locks.once("job", HOUR, two, runs::add);
+      locks.runOnce("job", Every.of(HOUR), two, runs::add);
     }
     assertThat(runs).hasSize(2);
   }
