@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
-
-import pytest
 
 import stile_lock as stile
 from stile_lock.testing import Server
@@ -53,26 +49,3 @@ def test_work_goes_on_while_nodes_die(stile_test_cluster: Server) -> None:
         assert all(got == sorted(set(got)) for got in tokens.values())
         assert held.held
         held.release()
-
-
-def test_lead_waits_for_a_cluster_without_values_and_warns_once(caplog: pytest.LogCaptureFixture) -> None:
-    def warnings() -> int:
-        return len([message for message in caplog.messages if "values yet" in message])
-
-    async def lead_async(addresses: str) -> None:
-        async with stile.AsyncClient(addresses) as locks:
-            leading = asyncio.create_task(locks.lead("async", lambda _: asyncio.sleep(0), value="here"))
-            async with asyncio.timeout(30):
-                while warnings() < 2:
-                    await asyncio.wait([leading], timeout=0.05)
-            done, _ = await asyncio.wait([leading], timeout=1)
-            assert not done
-        await leading
-
-    with Server(nodes=2, flags=["--max-cluster-version=2"]) as cluster, ThreadPoolExecutor() as pool:
-        with stile.Client(cluster.addresses) as locks:
-            leading = pool.submit(locks.lead, "threads", lambda _: None, value="here")
-            asyncio.run(lead_async(cluster.addresses))
-            assert not leading.done()
-        leading.result()
-    assert warnings() == 2

@@ -218,11 +218,10 @@ def test_a_record_from_an_end_of_the_calendar_still_skips(at: bytes) -> None:
 
 
 @pytest.mark.parametrize("outage", [25, 40])
-@pytest.mark.parametrize("trouble", ["down", "no-active", "unknown-op"])
+@pytest.mark.parametrize("trouble", ["down", "no-active"])
 def test_the_record_is_sent_until_the_lease_ends(trouble: str, outage: float) -> None:
     world = World("s1:1")
     table, server = Table(world), world.servers["s1:1"]
-    server.profiles += ",cluster"
     call = once(world, 3600)
     world.run(0.1)
     server.received.clear()

@@ -19,7 +19,9 @@ from stile_lock._machine import wire
 ROOT = Path(__file__).parents[3]
 
 
-@pytest.mark.parametrize("vector", json.loads((ROOT / "server/internal/settings/config/testdata/secrets.json").read_text()))
+@pytest.mark.parametrize(
+    "vector", json.loads((ROOT / "server/internal/settings/config/testdata/secrets.json").read_text())
+)
 def test_secret_files(vector: dict[str, Any]) -> None:
     content = bytes.fromhex(vector["hex"]) if "hex" in vector else vector["file"].encode()
     if "error" in vector:

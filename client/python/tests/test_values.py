@@ -13,7 +13,7 @@ from world import World
 
 import stile_lock as stile
 from stile_lock._machine.call import Call
-from stile_lock._machine.query import Change, Look
+from stile_lock._machine.query import Change
 from stile_lock._machine.several import AcquireAll
 from stile_lock.testing import Server
 
@@ -52,62 +52,18 @@ def test_a_watch_rides_out_an_outage_and_tells_no_holder_twice() -> None:
     assert len([line for line in world.logs if "watch" in line]) == 1
 
 
-@pytest.mark.parametrize("upgraded", [False, True])
-def test_a_call_says_hello_again_before_it_fails_for_lack_of_values(upgraded: bool) -> None:
-    world = World("s1:1")
-    Table(world)
-    server = world.servers["s1:1"]
-    profiles, server.profiles = server.profiles, "core,keep,resume"
-    world.run(4)
-    if upgraded:
-        server.profiles = profiles
-    look = begin(world, Look(world.machine, b"door"))
-    world.ends(look, 0.1)
-    assert isinstance(look.error, stile.Unsupported) != upgraded
-    assert server.received == ["W door"] * upgraded
-
-
 @pytest.mark.parametrize("listed", ["", ",value"])
-def test_a_watch_waits_for_a_cluster_without_values_and_warns_once(listed: str) -> None:
+def test_a_lack_of_values_ends_a_watch_without_a_second_hello(listed: str) -> None:
     world = World("s1:1")
     server = world.servers["s1:1"]
     server.profiles = "core,cluster,keep,resume" + listed
     server.on["W"] = "E W KEY unknown-op"
+    world.run(4)
+    server.profiles = "core,cluster,keep,resume,value"  # only a hello would tell
     change = begin(world, Change(world.machine, b"door", None))
-    world.run(600)
-    assert not change.done
-    assert len([line for line in world.logs if "a node is down" in line]) == 1
-    server.profiles = "core,cluster,keep,resume,value"
-    Table(world)
-    world.ends(change, 1.1)
-    assert (change.error, change.token) == (None, 0)
-
-
-def test_a_call_succeeds_as_soon_as_the_cluster_has_values() -> None:
-    world = World("s1:1")
-    Table(world)
-    server = world.servers["s1:1"]
-    server.profiles = "core,cluster,keep,resume"
-    for lacks in (True, False):
-        world.run(0.1)
-        look = begin(world, Look(world.machine, b"door"))
-        world.ends(look, 0.1)
-        assert isinstance(look.error, stile.Unsupported) if lacks else look.error is None
-        server.profiles += ",value"
-
-
-def test_a_hello_that_was_on_its_way_does_not_hide_values() -> None:
-    world = World("s1:1")
-    Table(world)
-    server = world.servers["s1:1"]
-    server.profiles = "core,cluster,keep,resume"
-    world.run(0.1)
-    begin(world, Look(world.machine, b"early"))
-    world.run(0.0015)  # the server has answered the hellos, and the client has not read that
-    server.profiles += ",value"
-    look = begin(world, Look(world.machine, b"door"))
-    world.ends(look, 0.1)
-    assert look.error is None
+    world.ends(change, 0.1)
+    assert isinstance(change.error, stile.Unsupported)
+    assert server.received == (["W door"] if listed else [])
 
 
 def all_of(world: World, keys: str, wait_ms: int = 0) -> AcquireAll:

@@ -18,8 +18,6 @@ pub struct Error {
     message: String,
     code: Option<Box<str>>,
     may_have_happened: bool,
-    /// A cluster lacks values, and may gain them (SPEC.md 13.20).
-    pub(crate) awaits_values: bool,
     /// The caller's wait for a release is over, and the release goes on.
     pub(crate) is_overdue: bool,
     is_already_resumed: bool,
@@ -122,7 +120,6 @@ impl Error {
             code: None,
             may_have_happened: false,
             holding: None,
-            awaits_values: false,
             is_overdue: false,
             is_already_resumed: false,
             cause: None,
@@ -144,12 +141,6 @@ impl Error {
             self.holding = Some(Box::new(holding.clone()));
         }
         self
-    }
-
-    pub(crate) fn no_values_yet() -> Self {
-        let message = "the cluster does not support values yet: a node is down, is starting, \
-                       runs an older release or has max-cluster-version; see stile status";
-        Self { awaits_values: true, ..Self::new(ErrorKind::Unsupported, message) }
     }
 
     pub(crate) fn already_resumed(token: u64) -> Self {
@@ -187,7 +178,6 @@ impl Error {
             code: Some(refusal.code.escape_ascii().to_string().into()),
             may_have_happened: !refusal.had_no_effect(),
             holding: None,
-            awaits_values: false,
             is_overdue: false,
             is_already_resumed: false,
             cause: None,

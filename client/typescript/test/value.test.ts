@@ -19,7 +19,7 @@ import { Query } from "../src/machine/query.js";
 import * as wire from "../src/machine/wire.js";
 import { parseRecord } from "../src/once.js";
 import { startTestServer } from "../src/testing.js";
-import { but, dice, serve, World } from "./world.js";
+import { but, dice, World } from "./world.js";
 
 const vectors = (name: string) =>
 	JSON.parse(readFileSync(new URL(`../../../../protocol/testdata/vectors/${name}.json`, import.meta.url), "utf8"));
@@ -157,70 +157,32 @@ test("a watch outlasts errors that pass, and ends with those that don't", async 
 });
 
 for (const listed of ["", ",value"]) {
-	test(`lead and watch wait for values, and warn once, if the servers list cluster${listed}`, async () => {
-		let isReady = false;
-		let hellos = 0;
-		using server = await scripted((line) => {
-			const op = line[0];
-			if (op === "H") {
-				hellos++;
-				return `H 1 a:1 cluster,keep${isReady ? ",value" : listed}`;
-			}
-			const refusal = op === "W" ? "E W k unknown-op" : "E A k bad-request";
-			return op !== "A" && op !== "W" ? line : isReady ? `${op} k 7 30${op === "W" ? " 1" : ""}` : refusal;
-		});
-		const logged: string[] = [];
-		await using locks = connect(server.address, { ...patient, log: (_, message) => void logged.push(message) });
-		const stop = new AbortController();
-		const leading = locks.lead("k", () => stop.abort(new Error("has led")), { value: "here", signal: stop.signal });
-		const told = locks.watch("k").next();
-		void Promise.allSettled([leading, told]); // their errors must not hide that of an earlier assertion
-		await assert.rejects(locks.holder("k"), (error) => error instanceof UnsupportedError && /is down/.test(error.message));
-		while (hellos < 12) {
-			await sleep(10);
-		}
-		isReady = true;
-		assert.equal((await locks.holder("k"))?.token, 7n);
-		assert.equal((await told).value?.token, 7n);
-		await assert.rejects(leading, /has led/);
-		assert.equal(logged.filter((message) => message.includes("values yet")).length, 2, logged.join("\n"));
+	test(`a lack of values ends lead and watch, if the servers list cluster${listed}`, async () => {
+		const refusals: Record<string, string> = {
+			H: `H 1 a:1 cluster,keep${listed}`,
+			W: "E W k unknown-op",
+			A: "E A k bad-request",
+		};
+		using server = await scripted((line) => refusals[line.charAt(0)] ?? line);
+		await using locks = connect(server.address, patient);
+		await assert.rejects(
+			locks.lead("k", () => assert.fail("it has led"), { value: "here" }),
+			UnsupportedError,
+		);
+		await assert.rejects(locks.watch("k").next(), UnsupportedError);
 	});
 }
 
-test("before a call fails for want of values, the client says hello again", () => {
-	for (const isUpgraded of [true, false]) {
-		const world = new World(1, {}, (one) => {
-			one.script = but("H", () => "H 1 10.0.0.1:5625 keep,resume");
-		});
-		world.run(5000);
-		if (isUpgraded) {
-			world.server(1).script = (line, server) => (line.startsWith("W") ? "E W door not-held" : serve(line, server));
-		}
-		const query = new Query(world.machine, "W", "door", "", wire.who("door"), () => {});
-		world.act(() => world.machine.begin(query, world.now));
-		world.run(10);
-		assert.ok(query.done && query.error instanceof UnsupportedError !== isUpgraded);
-		assert.deepEqual([world.seen("H").length, world.seen("W").length], [4, Number(isUpgraded)]);
-	}
-});
-
-test("an answer that was on its way when a call began does not make it fail for want of values", () => {
-	for (const listed of ["cluster", "cluster,value"]) {
-		const world = new World(1, {}, (one) => {
-			one.script = (line) => (line.startsWith("H") ? `H 1 10.0.0.1:5625 ${listed}` : "E W door unknown-op");
-		});
-		const ask = (): Query => {
-			const query = new Query(world.machine, "W", "door", "", wire.who("door"), () => {});
-			world.act(() => world.machine.begin(query, world.now));
-			return query;
-		};
-		ask();
-		world.run(listed === "cluster" ? 1.5 : 3.5); // the server has answered the last request, and the client has not read it
-		world.server(1).script = but("W", () => "E W door not-held");
-		const later = ask();
-		world.run(1000);
-		assert.deepEqual([later.done, later.error], [true, undefined], listed);
-	}
+test("a call fails for want of values without a second hello", () => {
+	const world = new World(1, {}, (one) => {
+		one.script = but("H", () => "H 1 10.0.0.1:5625 cluster,keep,resume");
+	});
+	world.run(5000);
+	const query = new Query(world.machine, "W", "door", "", wire.who("door"), () => {});
+	world.act(() => world.machine.begin(query, world.now));
+	world.run(10);
+	assert.ok(query.error instanceof UnsupportedError);
+	assert.deepEqual([world.seen("H").length, world.seen("W").length], [2, 0]);
 });
 
 test("with a server without values, a value takes nothing, and once keeps the key", async () => {

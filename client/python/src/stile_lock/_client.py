@@ -673,9 +673,8 @@ class Client(BaseClient):
     def watch(self, key: str | bytes) -> Generator[Holder | None, None, None]:
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
-        It goes on through outages, waits for a cluster that has no values yet, and ends when the client is closed.
-        Raises Unsupported if a single server has no values, NoConnection if the secret is refused, Forbidden, and
-        Closed if the client's own thread has failed.
+        It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
+        values, NoConnection if the secret is refused, Forbidden, and Closed if the client's own thread has failed.
         """
         return self._watch(to_key(key))
 
@@ -708,9 +707,8 @@ class Client(BaseClient):
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
-        With a value, it waits for a cluster that has no values yet. Raises ValueError or TypeError for invalid
-        arguments, TypeError if work returns a coroutine or a generator, Unsupported if the servers lack shares or a
-        single server lacks values, Forbidden, and Closed if the client's own thread has failed.
+        Raises ValueError or TypeError for invalid arguments, TypeError if work returns a coroutine or a generator,
+        Unsupported if the servers lack shares or values, Forbidden, and Closed if the client's own thread has failed.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())

@@ -99,8 +99,6 @@ class OverQuota(Refused):
 class Unsupported(StileError):
     """The server does not support this feature."""
 
-    _may_pass = False  # a cluster lacks values, and may gain them (SPEC.md 13.20)
-
 
 class Closed(StileError):
     """The client was closed, or its own thread has failed. In the second case, __cause__ is that thread's error."""

@@ -281,15 +281,7 @@ impl Acquire {
             self.note(conn, format!("answered {refusal}"), m);
             self.route(m);
         } else if self.needs_value() && matches!(refusal.code, b"unknown-op" | b"bad-request") {
-            // A node that has just started may list more than its cluster can do.
-            // The active node may have values all the same (SPEC.md 13.20).
-            let node = m.pool.open(conn);
-            if !node.profiles.cluster {
-                return self.fail(self.unsupported(m), m);
-            }
-            node.refused_value(request, m.now);
-            self.note(conn, format!("answered {refusal}"), m);
-            self.route(m);
+            self.fail(self.unsupported(), m); // Whatever its hello has listed (SPEC.md 13.20).
         } else {
             self.attempt.dangling |= !refusal.had_no_effect();
             self.fail(Error::refused(refusal), m);

@@ -24,6 +24,7 @@ pub(super) struct Claim {
     /// The lease that was last granted for the lock.
     pub lock_lease: Duration,
     /// A server has confirmed that the claim is a record, which no renewal and no exit shortens.
+    /// A server without records sets this too.
     pub is_record: bool,
 }
 

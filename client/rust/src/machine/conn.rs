@@ -3,7 +3,6 @@
 use std::collections::{HashMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
 
 use log::Level;
 
@@ -16,8 +15,6 @@ use super::{Event, Machine, NEVER, Owner, Time};
 const MAX_PENDING: usize = 1000;
 /// Requests that may wait leave room for the releases that they wait for.
 pub(super) const MAX_WAITING: usize = 900;
-
-const GREET_AGAIN_AFTER: Duration = Duration::from_secs(3);
 
 /// Names one dial, and the connection that results from it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,12 +86,6 @@ pub(super) struct Conn {
     pub last_answered: Time,
     pub read_at: Option<Time>,
     pub pinged_at: Option<Time>,
-    hello: Vec<u8>,
-    /// When the last hello was answered. Is [`NEVER`] while one is unanswered.
-    greeted_at: Time,
-    /// When the request that last told the profiles was sent.
-    asked_at: Time,
-    is_greeting: bool,
     /// When a request other than a ping was last answered.
     used_at: Time,
     /// The requests of each key, oldest first.
@@ -123,10 +114,6 @@ impl Conn {
             last_answered: now,
             read_at: None,
             pinged_at: None,
-            hello: Vec::new(),
-            greeted_at: NEVER,
-            asked_at: NEVER,
-            is_greeting: false,
             used_at: now,
             pending: HashMap::new(),
             unanswered: 0,
@@ -135,33 +122,9 @@ impl Conn {
             requests: 0,
         };
         let fields: Vec<_> = ["1", name].map(str::as_bytes).into_iter().chain(secret).collect();
-        Command::Hello.encode(&fields, b"", &mut conn.hello);
-        conn.greet(now);
+        Command::Hello.encode(&fields, b"", &mut conn.output);
+        conn.track(None, "1".into(), Command::Hello, now);
         conn
-    }
-
-    fn greet(&mut self, now: Time) {
-        self.output.extend_from_slice(&self.hello);
-        self.track(None, "1".into(), Command::Hello, now);
-        self.is_greeting = true;
-    }
-
-    /// Asks again whether the server has the profile `value`, if its no is old, or if a cluster was
-    /// asked before `since` (SPEC.md 13.20). Returns whether an answer is awaited.
-    pub fn ask_for_value(&mut self, now: Time, since: Time) -> bool {
-        let is_old = now.saturating_sub(self.greeted_at) > GREET_AGAIN_AFTER;
-        let is_stale = is_old || (self.profiles.cluster && self.asked_at < since);
-        let is_awaited = is_stale && !self.profiles.value;
-        if is_awaited && !self.is_greeting {
-            self.greet(now);
-        }
-        is_awaited
-    }
-
-    /// Notes that the server lacks the profile `value`, although its hello has listed it.
-    pub fn refused_value(&mut self, request: &Request, now: Time) {
-        self.asked_at = self.asked_at.max(request.sent);
-        (self.profiles.value, self.greeted_at) = (false, now);
     }
 
     pub fn is_usable(&self) -> bool {
@@ -285,10 +248,6 @@ impl Conn {
         self.last_answered = self.last_answered.max(request.sent);
         match request.command {
             Command::Ping => self.pinged_at = None,
-            Command::Hello => {
-                (self.used_at, self.greeted_at, self.is_greeting) = (now, now, false);
-                self.asked_at = request.sent;
-            }
             _ => self.used_at = now,
         }
         Some(request)

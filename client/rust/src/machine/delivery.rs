@@ -313,11 +313,7 @@ impl Delivery {
         match reply {
             Reply::Moved(address) => self.moved(conn, address, m),
             Reply::Refused(refusal) if refusal.is_unavailable() => self.retry_soon(m.now),
-            Reply::Refused(Refusal { code: b"unknown-op", .. }) => {
-                m.pool.open(conn).refused_value(request, m.now);
-                self.next_step(conn, m);
-            }
-            Reply::Refused(refusal) => {
+            Reply::Refused(refusal) if refusal.code != b"unknown-op" => {
                 let is_lost = refusal.code == b"not-held";
                 let error = if is_lost { not_held() } else { Error::refused(*refusal) };
                 self.finish(Err(error.uncertain_if(self.copies > 0)), ReleaseEnd::OtherAnswer, m);

@@ -1,6 +1,4 @@
-//! The answer to a hello, which makes a connection live (SPEC.md 13.2 and 13.20).
-
-use std::mem;
+//! The answer to a hello, which makes a connection live (SPEC.md 13.2).
 
 use super::conn::ConnId;
 use super::grant::Grant;
@@ -16,7 +14,6 @@ impl Machine {
         }
         conn.profiles = match reply {
             Reply::Welcome(_, profiles) => *profiles,
-            _ if conn.live => conn.profiles, // The earlier hello stays in force (SPEC.md 10.4).
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => Profiles::default(),
             Reply::Refused(refusal) => {
                 if let Some(endpoint) = self.pool.endpoint(id) {
@@ -26,10 +23,7 @@ impl Machine {
             }
             _ => return Err("the server redirected a hello".into()),
         };
-        if mem::replace(&mut conn.live, true) {
-            self.resume_awaiting_connection(|_| true);
-            return Ok(());
-        }
+        conn.live = true;
         let can_keep = conn.profiles.keep;
         self.pool.successes += 1;
         let successes = self.pool.successes;

@@ -149,14 +149,6 @@ impl Pool {
         }
     }
 
-    /// Returns whether a connection that lacks the profile `value` may list it soon.
-    pub fn ask_for_value(&mut self, now: Time, since: Time) -> bool {
-        let conns = self.endpoints.iter_mut().filter_map(|endpoint| endpoint.conn.as_mut());
-        conns
-            .filter(|conn| conn.is_usable())
-            .fold(false, |any, conn| conn.ask_for_value(now, since) | any)
-    }
-
     pub fn demand_all(&mut self, now: Time) {
         for endpoint in self.regular_mut() {
             endpoint.demand(now);

@@ -351,7 +351,6 @@ impl<'a> Answer<'a> {
 /// The optional parts of the protocol that a server speaks (SPEC.md 10.1).
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Profiles {
-    pub cluster: bool,
     pub keep: bool,
     pub resume: bool,
     pub share: bool,
@@ -362,7 +361,6 @@ impl Profiles {
     fn parse(field: &[u8]) -> Option<Self> {
         let has = |name: &[u8]| field.split(|&b| b == b',').any(|listed| listed == name);
         let profiles = Self {
-            cluster: has(b"cluster"),
             keep: has(b"keep"),
             resume: has(b"resume"),
             share: has(b"share"),

@@ -22,69 +22,41 @@ async fn holder_tells_any_value_unchanged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn values_begin_to_work_while_the_connections_are_open() {
+async fn lack_of_values_is_final_and_needs_no_second_hello() {
     let (cluster, _) = Cluster::start().await;
     cluster.state().lacks = vec!["value"];
     let client = cluster.connect(Client::builder(ADDRESSES)).await;
+    cluster.state().lacks = vec![]; // Only a hello would tell.
     sleep(ms(4000)).await;
     assert_eq!(kind(takes(0, client.acquire("door").value("v")).await), ErrorKind::Unsupported);
     assert_eq!(kind(client.watch("door").next().await), ErrorKind::Unsupported);
     assert_eq!(cluster.ops(), "");
-    (cluster.state().lacks, cluster.state().active) = (vec![], Some(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_that_answers_as_one_without_values_ends_lead_and_watch() {
+    let (cluster, client) = Cluster::start().await;
+    let mut watch = client.watch("door");
+    assert_eq!(watch.next().await.unwrap(), None);
+    cluster.state().refusal = Some("unknown-op");
+    let leader = client.acquire("door").value("here").lead(async |_| Result::<()>::Ok(()));
+    assert_eq!(kind(takes(0, leader).await), ErrorKind::Unsupported);
+    assert_eq!(kind(takes(0, watch.next()).await), ErrorKind::Unsupported);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lead_and_watch_wait_for_an_active_server() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().refusal = Some("no-active");
+    let work = async |_: &Lock| std::future::pending::<Result<()>>().await;
+    let leader = tokio::spawn(client.acquire("door").value("here").lead(work));
+    let mut watch = client.watch("door");
+    assert!(timeout(ms(600_000), watch.next()).await.is_err(), "the watch has ended");
+    assert!(!leader.is_finished());
+    cluster.state().refusal = None;
     sleep(ms(3100)).await;
-    assert!(takes(0, client.acquire("door").value("v")).await.is_ok());
-}
-
-#[tokio::test(start_paused = true)]
-async fn lead_and_watch_wait_for_a_cluster_that_has_no_values_yet() {
-    for (lacks, refusal) in
-        [(vec!["value"], None), (vec![], Some("unknown-op")), (vec![], Some("no-active"))]
-    {
-        let (cluster, _) = Cluster::start().await;
-        cluster.state().lists_cluster = true;
-        (cluster.state().lacks, cluster.state().refusal) = (lacks, refusal);
-        let client = cluster.connect(Client::builder(ADDRESSES)).await;
-        let work = async |_: &Lock| std::future::pending::<Result<()>>().await;
-        let leader = tokio::spawn(client.acquire("door").value("here").lead(work));
-        let mut watch = client.watch("door");
-        assert!(timeout(ms(600_000), watch.next()).await.is_err(), "the watch has ended");
-        assert!(!leader.is_finished());
-        (cluster.state().lacks, cluster.state().refusal) = (vec![], None);
-        sleep(ms(3100)).await;
-        assert_eq!(watch.next().await.unwrap().unwrap().text(), Some("here"));
-        leader.abort();
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn call_succeeds_as_soon_as_the_cluster_has_values() {
-    let (cluster, _) = Cluster::start().await;
-    (cluster.state().lists_cluster, cluster.state().lacks) = (true, vec!["value"]);
-    let client = cluster.connect(Client::builder(ADDRESSES)).await;
-    let error = client.holder("door").await.unwrap_err();
-    assert_eq!(error.kind(), ErrorKind::Unsupported);
-    assert!(error.to_string().contains("a node is down"), "{error}");
-    cluster.state().lacks = vec![];
-    sleep(ms(1)).await;
-    assert_eq!(client.holder("door").await.unwrap(), None);
-}
-
-#[tokio::test(start_paused = true)]
-async fn hello_that_was_on_its_way_does_not_hide_values() {
-    for begins_after in 1..25 {
-        let (cluster, _) = Cluster::start().await;
-        (cluster.state().lists_cluster, cluster.state().lacks) = (true, vec!["value"]);
-        cluster.state().latency = ms(10);
-        let client = cluster.connect(Client::builder(ADDRESSES)).await;
-        sleep(ms(100)).await;
-        let later = async {
-            sleep(ms(begins_after)).await;
-            cluster.state().lacks = vec![];
-            client.holder("door").await
-        };
-        let (_, later) = tokio::join!(client.holder("early"), later);
-        assert_eq!(later.unwrap(), None, "after {begins_after} ms");
-    }
+    assert_eq!(watch.next().await.unwrap().unwrap().text(), Some("here"));
+    leader.abort();
 }
 
 #[tokio::test(start_paused = true)]

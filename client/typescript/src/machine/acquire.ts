@@ -399,7 +399,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		} else if (answer.code === "spent") {
 			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
 		} else if (answer.code === "bad-request" && this.value) {
-			this.valueRefused(request, now);
+			this.unsupported("value", now);
 		} else if (!this.passedOn(request, answer, now)) {
 			const error = refused(answer, this.name, this.answerLost);
 			this.dangling ||= error.mayHaveHappened && request.nonce !== "";

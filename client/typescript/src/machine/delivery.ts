@@ -20,7 +20,8 @@ export interface DeliveryHost extends CallHost {
 
 /** The first step in the release of a resumed lock, which makes its claim a record (SPEC.md 13.22). */
 export interface ClaimRecord {
-	readonly isRecorded: boolean;
+	/** Is also set if the server has no records. */
+	isRecorded: boolean;
 	sendRecord(conn: Conn, release: Delivery, now: number): void;
 	recorded(request: Request, leaseMs: number, now: number): void;
 	/** A server has answered not-held. Returns the error of the release. */
@@ -229,7 +230,7 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 			record.recorded(request, answer.leaseMs, now);
 			this.goOnAt(request.conn, now);
 		} else if (answer.code === "unknown-op") {
-			request.conn.refusedValue(request, now);
+			record.isRecorded = true;
 			this.goOnAt(request.conn, now);
 		} else if (answer.code === "not-held") {
 			this.end(record.recordRefused());

@@ -110,11 +110,11 @@ export class Keep extends Call<KeepHost> implements Owner {
 		if (now < this.sent + RESEND) {
 			return;
 		}
-		const suits = (conn: Conn) => conn.keeps;
+		const suits = (conn: Conn) => (this.record ? conn.values : conn.keeps);
 		const conn = this.turns.next(this.grant.conn, suits, now);
 		if (!conn) {
 			const usable = this.machine.pool.rotation();
-			if (usable.length > 0 && !usable.some(suits)) {
+			if (!this.record && usable.length > 0 && !usable.some(suits)) {
 				this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`, this.isUnsure));
 			}
 			return;

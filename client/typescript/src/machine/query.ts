@@ -64,8 +64,6 @@ export class Query extends Search {
 		if (answer.op === this.op || answer.code === "not-held") {
 			this.result = { answer, request };
 			this.finish(undefined, now);
-		} else if (answer.code === "unknown-op" && this.op === "W") {
-			this.valueRefused(request, now);
 		} else if (answer.code === "unknown-op") {
 			this.unsupported(this.feature, now);
 		} else if (!this.passedOn(request, answer, now)) {

@@ -15,16 +15,6 @@ export const ANSWER_GRACE = 200; // time for an answer to arrive after the wait 
 export const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
 export const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 
-const NO_VALUES_YET =
-	"the cluster doesn't support values yet: " +
-	"a node is down, is starting, runs an older release or has max-cluster-version; see stile status";
-const passing = new WeakSet<UnsupportedError>();
-
-/** Whether the error says that a cluster lacks values, which it may gain (SPEC.md 13.20). */
-export function awaitsValues(error: unknown): boolean {
-	return error instanceof UnsupportedError && passing.has(error);
-}
-
 /** What a search needs of the machine. */
 export interface SearchHost extends HeldHost {
 	readonly searches: List<Search>;
@@ -81,40 +71,19 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		return target && this.mayAsk(target) ? target : this.machine.pool.first((conn) => this.mayAsk(conn));
 	}
 
-	/** Returns true if the active node, which a redirect has named, can't serve the call. It then fails, or waits for a hello. */
+	/** Returns true if the active node, which a redirect has named, can't serve the call. The call then fails. */
 	protected stopsAtTarget(now: number): boolean {
 		const target = this.target?.conn;
 		if (!target?.isUsable || !this.lacks(target)) {
 			return false;
 		}
-		if (this.lacks(target) === "value" && target.greetAgain(now, this.unservedSince)) {
-			this.machine.waitingForConnection.add(this);
-		} else {
-			this.unsupported(this.lacks(target), now, target.isCluster);
-		}
+		this.unsupported(this.lacks(target), now);
 		return true;
 	}
 
-	protected unsupported(profile: string, now: number, isCluster = false): void {
-		const mayPass = isCluster && profile === "value";
-		const text = mayPass ? NO_VALUES_YET : `the servers don't support ${profile}s: upgrade them`;
-		const error = new UnsupportedError(`${this.name}: ${text}`, this.mayHaveHappened);
-		if (mayPass) {
-			passing.add(error);
-		}
-		this.fail(error, now);
-	}
-
-	/** Moves on from a node that has listed too much. The active node may have values (SPEC.md 13.20). */
-	protected valueRefused(request: Request, now: number): void {
-		const { conn } = request;
-		if (conn.isCluster) {
-			conn.refusedValue(request, now);
-			this.note(conn, "has no values");
-			this.route(now);
-		} else {
-			this.unsupported("value", now);
-		}
+	protected unsupported(profile: string, now: number): void {
+		const text = `${this.name}: the servers don't support ${profile}s: upgrade them`;
+		this.fail(new UnsupportedError(text, this.mayHaveHappened), now);
 	}
 
 	/** Waits for a further connection to the address of one that is full. */
@@ -144,15 +113,12 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		let isDialling = false;
 		let wasReached = false; // a dial of this round succeeded, but its connection is lost
 		let isAble = false;
-		let isCluster = false;
 		let lacking = "";
 		for (const endpoint of machine.pool.endpoints) {
 			if (endpoint.conn?.live) {
 				isConnected = true;
 				lacking = this.lacks(endpoint.conn);
 				isAble ||= !lacking;
-				isCluster ||= endpoint.conn.isCluster;
-				isDialling = (lacking === "value" && endpoint.conn.greetAgain(now, this.unservedSince)) || isDialling;
 			} else if (endpoint.ended <= this.roundDials) {
 				endpoint.demand(now);
 				isDialling = true;
@@ -161,7 +127,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 			}
 		}
 		if (isConnected && !isDialling && !isAble) {
-			this.unsupported(lacking, now, isCluster);
+			this.unsupported(lacking, now);
 			return;
 		}
 		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);

@@ -230,9 +230,7 @@ class Acquire(Routed):
                 return
         if conn is None or conn is ahead:
             if not (ahead.has_room and self._may_follow(ahead, 0)):
-                if self._without_value([ahead]):
-                    self._retry_or_fail(now)  # ahead may lead to a node that lags
-                elif not self._supports(ahead):
+                if not self._supports(ahead):
                     self._unsupported([ahead], now)
                 elif conn is None:
                     self._retry_or_fail(now)
@@ -359,8 +357,8 @@ class Acquire(Routed):
             self._note(request.conn, "answered superseded")
             self._request_lost = True
             self._move_on(request, now)
-        elif answer.code == "bad-request" and self._value:  # a node that has just started may have listed too much
-            self._value_refused(request, answer, now)
+        elif answer.code == "bad-request" and self._value:  # whatever its hello has listed (SPEC.md 13.20)
+            self._lacks(frozenset([b"value"]), now)
         elif answer.code == "spent":
             self._start_over(request.conn, refused(answer, self._name), now)
         else:

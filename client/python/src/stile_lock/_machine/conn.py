@@ -16,7 +16,6 @@ PING_AFTER = 1.0  # without a byte, while anything is unanswered
 SILENT_AFTER = 0.2  # after that ping
 RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
-GREET_AFTER = 3.0  # a node may list more profiles later (SPEC.md 13.20)
 SECRET_REFUSED = "hello refused: unauthorized"
 # The usual cause of a malformed answer is the wrong port (SPEC.md 13.33).
 SPEAKS_HTTP = "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default"
@@ -134,9 +133,6 @@ class Conn:
         self.heard = False
         self.silent = False
         self._ping: Request | None = None
-        self._hello, self.greeted = b"", NEVER  # its line, and when the profiles were last learnt
-        self.asked = NEVER  # when the request that told them was sent
-        self.greeting = False  # a hello is unanswered
         self._check_at = now + PING_IDLE
         self._check = machine.timers.at(self._check_at, self._on_check)
 
@@ -191,23 +187,7 @@ class Conn:
                     request.owner.written(request, now)
 
     def greet(self, line: bytes, now: float) -> None:
-        self._hello, self.greeting = line, True
         self.send(b"H", b"1", line, Hello(), now)
-
-    def may_learn(self, now: float, since: float = -NEVER) -> bool:
-        """Says hello again if the profiles are old, or if a cluster was asked for them before since (SPEC.md 13.20).
-
-        Returns whether there is an answer to wait for.
-        """
-        stale = now > self.greeted + GREET_AFTER or (b"cluster" in self.profiles and self.asked < since)
-        if self.usable and stale and not self.greeting:
-            self.greet(self._hello, now)
-        return self.usable and stale
-
-    def refused_value(self, request: Request, now: float) -> None:
-        """Notes that the server lacks the profile value, although its hello has listed it."""
-        self.profiles, self.greeted = self.profiles - {b"value"}, now
-        self.asked = max(self.asked, request.sent)
 
     def _fill(self) -> None:
         for lines, limit in ((self._held_keeps, MAX_WITH_KEEPS), (self._held_others, MAX_UNANSWERED)):
@@ -353,18 +333,14 @@ class Conn:
 
 
 class Hello(Owner):
-    """The first request of a connection. A later one that fails changes nothing."""
+    """The first request of a connection."""
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         conn = request.conn
-        conn.greeted, conn.asked, conn.greeting = now, request.sent, False
         if answer.op == b"H":
             conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
             conn.profiles = frozenset(answer.profiles)
             conn.node = answer.address
-        if conn.live:
-            conn.machine.wake(now)
-            return
         if answer.op == b"M":
             conn.reset("the server sent a redirect in answer to a hello", now)
             return

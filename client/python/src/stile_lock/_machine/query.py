@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from .._errors import NoActive, NoConnection, Refused, StileError, Unsupported
+from .._errors import NoActive, NoConnection, Refused, StileError
 from .._holder import Holder
 from . import wire
 from .call import Pause, refused
@@ -42,8 +42,6 @@ class Ask(Routed):
             self._finish(self._served(request, answer, now), now)
         elif answer.op == b"M" or answer.code in NOT_SERVING:
             self._not_served(request, answer, now)
-        elif answer.code == "unknown-op" and b"value" in self._needs:
-            self._value_refused(request, answer, now)
         elif answer.code == "unknown-op":
             self._lacks(self._needs, now)
         else:
@@ -90,27 +88,25 @@ class Change(Script):
 
     def _run(self) -> Steps:
         known, pause = self.token, WATCH_PAUSE_MIN
-        warned: set[bool] = set()  # of an outage, and of missing values
+        warned = False
         while self.token == known:
             look = Look(self.machine, self._key, known)
             try:
                 yield look
-            except (NoConnection, NoActive, Refused, Unsupported) as error:
+            except (NoConnection, NoActive, Refused) as error:
                 if not self._may_pass(error):
                     raise
-                if isinstance(error, Unsupported) not in warned:
-                    warned.add(isinstance(error, Unsupported))
+                if not warned:
+                    warned = True
                     self.machine.log(logging.WARNING, "a watch is interrupted, and goes on: %s", error)
                 yield Pause(self.machine, pause, None)
                 pause = min(2 * pause, WATCH_PAUSE_MAX)
             else:
                 self.holder, self.token = look.holder, look.holder.token if look.holder else 0
                 pause = WATCH_PAUSE_MIN
-                warned.clear()
+                warned = False
 
     def _may_pass(self, error: StileError) -> bool:
-        if isinstance(error, Unsupported):
-            return error._may_pass
         if isinstance(error, Refused):
             return error.code in ("queue-full", "limit", "over-quota")
         return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()

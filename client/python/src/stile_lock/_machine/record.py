@@ -17,19 +17,8 @@ class Finish(Keep):
         self._ends, self._record = until, record
 
     def _choose(self, now: float) -> Conn | None:
-        conns = [conn for _, conn in self.machine.pool.rotation() if self.needs not in conn.profiles]
-        learning = [conn for conn in conns if conn.may_learn(now)]
-        may_pass = learning or any(b"cluster" in conn.profiles for conn in conns)  # SPEC.md 13.20
-        return self._turns.choose(self.grant.conn, now) if may_pass else super()._choose(now)
-
-    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
-        lags = answer.code == "unknown-op" and b"cluster" in request.conn.profiles
-        if lags and request is self._request:
-            request.conn.refused_value(request, now)
-            self._request = None
-            self.step(now)
-        else:
-            super().answered(request, answer, now)
+        """Waits for a server with values, because the record is sent until the lease ends."""
+        return self._turns.choose(self.grant.conn, now)
 
     def _send(self, conn: Conn, now: float) -> None:
         grant = self.grant

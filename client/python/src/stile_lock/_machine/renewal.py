@@ -113,10 +113,11 @@ class Check(Keep):
 
     def __init__(self, grant: Kept) -> None:
         super().__init__(grant, 0, None)
+        self._is_who_refused = False
 
     def _send(self, conn: Conn, now: float) -> None:
         grant = self.grant
-        if b"value" in conn.profiles:
+        if b"value" in conn.profiles and not self._is_who_refused:
             self._request = conn.send(b"W", grant.key, wire.who(grant.key, 0, wire.NO_QUEUE), self, now)
         else:
             self.lease_ms = max(1, int((grant.expires - now) * 1000))
@@ -132,7 +133,7 @@ class Check(Keep):
         if answer.op == b"W":
             self._judge_holder(request, answer, now)
         elif request is self._request and request.op == b"W" and answer.code == "unknown-op":
-            request.conn.refused_value(request, now)
+            self._is_who_refused = True
             self._request = None
             self.step(now)
         else:

@@ -19,10 +19,6 @@ MAX_CALLS = 100_000
 GOOD = 3  # the best rank of a connection
 
 NOT_SERVING = frozenset(["no-active", "stopping", "limit"])
-NO_VALUES_YET = (
-    "the cluster doesn't support values yet: "
-    "a node is down, is starting, runs an older release or has max-cluster-version; see stile status"
-)
 
 
 class RouteHost(CallHost, Protocol):
@@ -178,30 +174,7 @@ class Routed(Call):
 
     def _unsupported(self, conns: list[Conn], now: float) -> None:
         """Fails, since the servers of conns lack a profile. A plain lock is no substitute for a share."""
-        if self._may_learn(conns, now):
-            self._wait_in(self.machine.waiting_for_connection)
-        elif any(b"cluster" in conn.profiles for conn in self._without_value(conns)):
-            error = Unsupported(f"{self._name}: {NO_VALUES_YET}", may_have_happened=self._lost)
-            error._may_pass = True
-            self._fail(error, now)
-        else:
-            self._lacks(frozenset().union(*(self._needs - conn.profiles for conn in conns)), now)
-
-    def _without_value(self, conns: list[Conn]) -> list[Conn]:
-        return [conn for conn in conns if b"value" in self._needs - conn.profiles]
-
-    def _may_learn(self, conns: list[Conn], now: float) -> bool:
-        """Asks the servers again whether they have values. Returns whether there is an answer to wait for."""
-        learning = [conn for conn in self._without_value(conns) if conn.may_learn(now, self._unserved_since)]
-        return bool(learning)
-
-    def _value_refused(self, request: Request, answer: wire.Answer, now: float) -> None:
-        """Moves on from a node that has listed too much. The active node may have values (SPEC.md 13.20)."""
-        if b"cluster" in request.conn.profiles:
-            request.conn.refused_value(request, now)
-            self._not_served(request, answer, now)
-        else:
-            self._lacks(frozenset([b"value"]), now)
+        self._lacks(frozenset().union(*(self._needs - conn.profiles for conn in conns)), now)
 
     def _lacks(self, profiles: frozenset[bytes], now: float) -> None:
         what = " and ".join(sorted(f"{profile.decode()}s" for profile in profiles))
@@ -223,7 +196,6 @@ class Routed(Call):
                 dialling = True
             elif endpoint.failures == 0:
                 reached = True
-        dialling |= self._may_learn(connected, now)
         if connected and not dialling and not any(map(self._supports, connected)):
             self._unsupported(connected, now)
             return

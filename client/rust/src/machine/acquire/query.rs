@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::{Acquire, State};
 use crate::error::{Error, ErrorKind};
 use crate::machine::conn::{Conn, Request};
-use crate::machine::endpoint::Endpoint;
 use crate::machine::grant::Lease;
 use crate::machine::wire::{Command, Reply};
 use crate::machine::{Id, Machine};
@@ -58,11 +57,7 @@ impl Acquire {
         (profiles.share || !self.options.is_shared()) && (profiles.value || !self.needs_value())
     }
 
-    pub(super) fn unsupported(&self, m: &Machine) -> Error {
-        let may_gain_value = |conn: &Conn| conn.profiles.cluster && !conn.profiles.value;
-        if self.needs_value() && m.pool.regular().filter_map(Endpoint::live).any(may_gain_value) {
-            return Error::no_values_yet();
-        }
+    pub(super) fn unsupported(&self) -> Error {
         let feature = match self.options.purpose {
             Purpose::Resume { .. } => "renewals",
             _ if self.needs_value() => "values and holders",

@@ -94,11 +94,7 @@ impl Acquire {
             return;
         }
         if self.redirect(m).is_some_and(|target| !self.is_supported_by(target)) {
-            if self.needs_value() && m.pool.ask_for_value(m.now, self.unserved_since) {
-                m.awaiting_connection.insert(self.owner());
-                return;
-            }
-            return self.fail(self.unsupported(m), m);
+            return self.fail(self.unsupported(), m);
         }
         if calls.is_some_and(|calls| self.is_behind_release_on_full_connection(calls, m)) {
             // The end of the release resumes the call. The timer covers a server that falls silent.
@@ -284,8 +280,7 @@ impl Acquire {
     /// Dials the addresses that are down, and plans the next round or fails.
     fn round_exhausted(&mut self, m: &mut Machine) {
         m.pool.asked_in_vain(m.now);
-        let mut is_dialling =
-            self.needs_value() && m.pool.ask_for_value(m.now, self.unserved_since);
+        let mut is_dialling = false;
         for endpoint in m.pool.regular_mut() {
             if endpoint.live().is_none() && !self.round.has_dialled(endpoint) {
                 endpoint.demand(m.now);
@@ -296,7 +291,7 @@ impl Acquire {
         let is_connected = live().next().is_some();
         let is_unsupported = is_connected && !live().any(|conn| self.is_supported_by(conn));
         if is_unsupported && !is_dialling {
-            self.fail(self.unsupported(m), m);
+            self.fail(self.unsupported(), m);
         } else if is_unsupported || self.plan_next_round(is_connected, is_dialling, m) {
             m.awaiting_connection.insert(self.owner());
         } else if is_connected {

@@ -22,6 +22,8 @@ pub(super) struct Keep {
     pub lease: Option<Duration>,
     /// The keep only asks whether the lock is still held (SPEC.md 13.18).
     pub is_check: bool,
+    /// A server has answered its `W` as one without the profile `value`, so the check is a `K`.
+    pub is_who_refused: bool,
     /// The keep is a finish.
     pub record: Option<Record>,
     pub route: Route,
@@ -57,9 +59,6 @@ impl Grant {
         let owner = self.owner();
         let Some(keep) = self.keeps.front_mut() else { return };
         keep.retry_at = m.now + RESEND_EVERY;
-        if keep.record.is_some() {
-            m.pool.ask_for_value(m.now, Time::ZERO);
-        }
         if keep.unanswered.last().is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
             return;
         }
@@ -71,7 +70,8 @@ impl Grant {
         let supports = |profiles: Profiles| if is_finish { profiles.value } else { profiles.keep };
         match m.pool.pick(Some(self.lease.conn), &mut keep.route, supports, m.now) {
             Ok(conn) => {
-                let asks_holder = keep.is_check && m.pool.open(conn).profiles.value;
+                let asks_holder =
+                    keep.is_check && !keep.is_who_refused && m.pool.open(conn).profiles.value;
                 if keep.is_check && !asks_holder {
                     // The wire rounds up, and has no lease below a millisecond.
                     let left = self.expires.saturating_sub(m.now).as_millis().max(1);
@@ -157,13 +157,13 @@ impl Grant {
             }
             Reply::Refused(Refusal { code: b"unknown-op", .. }) if request.command.op() == b'W' => {
                 // The same connection gets the next copy at once, as a `K`.
-                m.pool.open(conn).refused_value(request, m.now);
+                keep.is_who_refused = true;
                 keep.route.asked.retain(|asked| *asked != conn);
                 keep.not_before = m.now;
             }
-            // A node that has just started learns soon that its cluster has records.
             Reply::Refused(Refusal { code: b"unknown-op", .. }) if keep.record.is_some() => {
-                keep.declined(m.now)
+                let error = Error::new(ErrorKind::Unsupported, "the server does not keep records");
+                self.finish_keep(Err(error), m);
             }
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => {
                 self.finish_keep(Err(unsupported()), m);

@@ -50,12 +50,12 @@ public final class Holder {
     return Optional.ofNullable(seen.holding()).map(Holding::by);
   }
 
-  /** Returns how long the holder has held the key. Older servers do not tell that. */
+  /** Returns how long the holder has held the key. A server need not tell that. */
   public Optional<Duration> heldFor() {
     return Optional.ofNullable(seen.holding()).map(Holding::heldFor);
   }
 
-  /** Returns how many acquires wait for the key. Older servers do not tell that. */
+  /** Returns how many acquires wait for the key. A server need not tell that. */
   public OptionalInt waiting() {
     Holding holding = seen.holding();
     return holding == null ? OptionalInt.empty() : OptionalInt.of(holding.waiting());

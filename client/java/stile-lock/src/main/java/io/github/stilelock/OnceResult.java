@@ -18,7 +18,7 @@ public sealed interface OnceResult {
 
   /**
    * The key was still held at the end of the wait, without a record: by work that runs now, by an
-   * ordinary lock, or by work that has left no record, as with permits or older servers.
+   * ordinary lock, or by work that has left no record, as with permits or servers without values.
    */
   record Busy() implements OnceResult {}
 }

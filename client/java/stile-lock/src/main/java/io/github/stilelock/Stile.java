@@ -2,7 +2,6 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
-import io.github.stilelock.internal.NoValuesYet;
 import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Log;
@@ -592,8 +591,7 @@ public final class Stile implements AutoCloseable {
    *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
    * @throws UnsupportedException if the servers cannot grant the requested share, or the options
-   *     have a value and a single server keeps none. With a value, the call waits for a cluster
-   *     that has no values yet.
+   *     have a value and the servers keep none
    * @throws ForbiddenException if the client's account may not hold the key
    * @throws ClientClosedException if the client has failed; its cause tells why
    */
@@ -605,7 +603,6 @@ public final class Stile implements AutoCloseable {
     var backoff = new LeaderBackoff();
     var leaderWork = new LeaderWork(work, driver::now);
     long pause = 0;
-    boolean warnedOfValues = false;
     while (!driver.awaitEnd(Duration.ofMillis(pause)) || !closed) {
       // Only the end of the pause shows that the work has not returned because the program stops.
       if (!closed) {
@@ -619,14 +616,7 @@ public final class Stile implements AutoCloseable {
         }
         throw e;
       } catch (UnsupportedException | ForbiddenException e) {
-        if (!NoValuesYet.isCauseOf(e)) {
-          throw e;
-        }
-        if (!warnedOfValues) {
-          driver.log().warn("cannot lead, and keeps trying", e);
-        }
-        warnedOfValues = true;
-        pause = backoff.millisAfterFailedAcquire();
+        throw e;
       } catch (StileException e) {
         driver.log().warn("cannot lead", e);
         pause = backoff.millisAfterFailedAcquire();
@@ -723,7 +713,7 @@ public final class Stile implements AutoCloseable {
    * Returns who holds a key, or an empty result if it is free. That was true a moment ago, and is
    * no substitute for holding the lock.
    *
-   * @throws UnsupportedException if the servers are too old, or their cluster has no values yet
+   * @throws UnsupportedException if the servers have no values
    * @throws RefusedException if the servers refuse the secret
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */

@@ -239,9 +239,9 @@ public final class StileBuilder {
    * end of their leases. The delay may be zero. The option is off by default.
    *
    * <p>The client keeps one more idle connection to each server (SPEC.md 13.29). Behind a proxy or
-   * NAT, or with older servers, it logs a warning and the lease decides. The lease also decides
-   * after {@link StileLock#detach} and {@link StileLock#releaseAfter}. The option still applies
-   * after {@link Stile#close}.
+   * NAT, or with servers that lack the profile {@code exit}, it logs a warning and the lease
+   * decides. The lease also decides after {@link StileLock#detach} and {@link
+   * StileLock#releaseAfter}. The option still applies after {@link Stile#close}.
    *
    * <p><b>Work can outlive the process</b>, such as a child process or a running SQL statement. A
    * transparent proxy that keeps the client's address and port can also make a living process look

@@ -1,6 +1,5 @@
 package io.github.stilelock;
 
-import io.github.stilelock.internal.NoValuesYet;
 import io.github.stilelock.internal.driver.Log;
 import java.time.Duration;
 import java.util.Optional;
@@ -29,16 +28,15 @@ public final class Watch {
   /**
    * Returns the present holder at the first call, and afterwards waits for a change. The result is
    * empty if the key is free. Holders that came and went in between may be missed. The call rides
-   * out failovers and outages of any length, and waits for a cluster that has no values yet.
+   * out failovers and outages of any length.
    *
    * @throws ClientClosedException if the client is closed
-   * @throws UnsupportedException if a single server has no values
+   * @throws UnsupportedException if the servers have no values
    * @throws RefusedException if the servers refuse for good, as with a wrong secret
    * @throws InterruptedException if the thread is interrupted
    */
   public Optional<Holder> next() throws InterruptedException {
     boolean warned = false;
-    boolean warnedOfValues = false;
     while (true) {
       try {
         Optional<Holder> holder = client.holder(key, told);
@@ -48,15 +46,6 @@ public final class Watch {
           return holder;
         }
         warned = false;
-      } catch (UnsupportedException e) {
-        if (!NoValuesYet.isCauseOf(e)) {
-          throw e;
-        }
-        if (!warnedOfValues) {
-          log.warn("cannot watch, and keeps trying", e);
-        }
-        warnedOfValues = true;
-        client.pause(PAUSE);
       } catch (NoConnectionException | NoActiveException | RefusedException e) {
         if (e instanceof RefusedException refused
             && !refused.code().matches("queue-full|over-quota|limit")) {

@@ -403,7 +403,7 @@ public final class Acquire extends Seeker<Grant> {
       return;
     }
     if (answer.isError("bad-request") && !terms.value().isEmpty()) {
-      route.valueRefused(request, now);
+      route.failUnsupported("value", now);
       return;
     }
     RefusedException error = answer.toException(toString(), answerLost);

@@ -21,7 +21,6 @@ public final class Conn {
   private static final long PING_WHEN_IDLE = 15 * SECOND;
   private static final long SILENT_AFTER_PING = 200 * MILLISECOND;
   private static final long RESET_AFTER_PING = 2 * SECOND;
-  private static final long PROFILES_FRESH_FOR = 3 * SECOND;
   static final String HELLO_REFUSED = "hello refused: ";
 
   // A server may close a connection with more than 1,024 unanswered requests. Acquires stop
@@ -71,10 +70,6 @@ public final class Conn {
   private long readAt = -1;
   private long busySince;
   private long usedAt;
-  private String hello = "";
-  private long greetedAt;
-  private long askedAt; // When the request that told the profiles was sent.
-  private boolean helloPending;
   private long lastAnsweredSentAt;
 
   Conn(Machine machine, Endpoint endpoint) {
@@ -142,33 +137,7 @@ public final class Conn {
     this.peer = peer;
     openedAt = now;
     state = State.GREETING;
-    hello = Wire.hello(machine.settings.name(), secret);
-    greet(now);
-  }
-
-  private void greet(long now) {
-    helloPending = true;
-    send(hello, "1", "", this::greeted, now);
-  }
-
-  /**
-   * Asks for the profiles again if they are old, or if a cluster was asked for them before {@code
-   * since}: SPEC.md 13.20. Returns whether an answer is due.
-   */
-  boolean refreshProfiles(long now, long since) {
-    boolean old = now - PROFILES_FRESH_FOR > greetedAt;
-    boolean stale = old || (supports("cluster") && askedAt < since);
-    if (stale && !helloPending) {
-      greet(now);
-    }
-    return stale;
-  }
-
-  /** Notes that the server lacks the profile "value", although its hello has listed it. */
-  void refusedValue(Pending request, long now) {
-    askedAt = Math.max(askedAt, request.sentAt);
-    profiles = profiles.stream().filter(profile -> !profile.equals("value")).toList();
-    greetedAt = now;
+    send(Wire.hello(machine.settings.name(), secret), "1", "", this::greeted, now);
   }
 
   private void greeted(Pending request, Answer answer, long now) {
@@ -179,13 +148,8 @@ public final class Conn {
       fail(HELLO_REFUSED + answer.explanation(), now);
       return;
     }
-    greetedAt = now;
-    askedAt = request.sentAt;
-    helloPending = false;
-    if (state == State.GREETING) {
-      state = State.LIVE;
-      endpoint.connected(this, now);
-    }
+    state = State.LIVE;
+    endpoint.connected(this, now);
     machine.connectionsChanged(now);
   }
 

@@ -53,7 +53,10 @@ public final class Delivery extends FollowUp {
   /** The claim of a resumed lock, which is released after the answer: SPEC.md 13.22. */
   private @Nullable Claim claim;
 
-  /** A server has confirmed that the claim is a record, which no renewal and no exit shortens. */
+  /**
+   * A server has confirmed that the claim is a record, which no renewal and no exit shortens. A
+   * server without records sets this too.
+   */
   private boolean claimIsRecord;
 
   private Delivery(Machine machine, String profile, String line, String key, String proof) {
@@ -282,11 +285,8 @@ public final class Delivery extends FollowUp {
       } else if (hasLead) {
         timer.set(now + RESEND_EVERY);
       }
-    } else if (answer.op() == 'F') {
+    } else if (answer.op() == 'F' || answer.isError("unknown-op")) {
       claimIsRecord = true;
-      nextStep(request.connection, now);
-    } else if (answer.isError("unknown-op")) {
-      request.connection.refusedValue(request, now);
       nextStep(request.connection, now);
     } else {
       fail(

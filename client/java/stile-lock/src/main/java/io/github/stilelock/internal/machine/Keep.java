@@ -31,6 +31,9 @@ public final class Keep extends FollowUp {
   /** The latest request is a W, which changes no lease: SPEC.md 13.18. */
   private boolean asksHolder;
 
+  /** A server has answered a W as one without the profile "value", so the check is a K. */
+  private boolean whoRefused;
+
   private long notBefore;
 
   /** When the lease is to end, however late a copy is sent; never, if it counts from each copy. */
@@ -98,7 +101,7 @@ public final class Keep extends FollowUp {
       abandonRequest();
     }
     notBefore = now + RESEND_EVERY;
-    asksHolder = purpose == Purpose.CHECK && connection.supports("value");
+    asksHolder = purpose == Purpose.CHECK && connection.supports("value") && !whoRefused;
     if (asksHolder) {
       pending = grant.askForHolder(connection, this, now);
       return;
@@ -147,7 +150,7 @@ public final class Keep extends FollowUp {
     } else if (answer.isError("not-held")) {
       grant.lose(Grant.ENDED_BY_SERVER);
     } else if (answer.isError("unknown-op") && asksHolder) {
-      request.connection.refusedValue(request, now);
+      whoRefused = true;
       send(request.connection, now);
     } else if (answer.isError("unknown-op")) {
       grant.keepFailed(this, unsupported(), now);

@@ -46,8 +46,6 @@ abstract class Repeatable<T> extends Seeker<T> {
     } else if (answer.isUnavailable()) {
       route.declined(request, answer, now);
       proceed(now);
-    } else if (answer.isError("unknown-op") && profile.equals("value")) {
-      route.valueRefused(request, now);
     } else if (answer.isError("unknown-op")) {
       route.failUnsupported(profile, now);
     } else {

@@ -7,7 +7,6 @@ import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.RefusedException;
 import io.github.stilelock.UnsupportedException;
-import io.github.stilelock.internal.NoValuesYet;
 import io.github.stilelock.internal.machine.Seeker.Fit;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -70,11 +69,7 @@ final class Route {
   @Nullable Conn next(long now) {
     Conn named = named();
     if (named != null && call.missingProfile(named) != null) {
-      if (mayGainProfile(named, now)) {
-        call.waitIn(machine.awaitingConnection);
-      } else {
-        failUnsupported(named, now);
-      }
+      failUnsupported(named, now);
       return null;
     }
     boolean rotates = named == null || !mayAsk(named);
@@ -199,8 +194,7 @@ final class Route {
       if (live != null && call.missingProfile(live) == null) {
         capable = true;
       } else if (live != null) {
-        incapable = incapable != null && incapable.supports("cluster") ? incapable : live;
-        dialling |= mayGainProfile(live, now);
+        incapable = live;
       } else if (!endpoint.wasDialledSince(dialsBeforeRound)) {
         endpoint.demand(now);
         dialling = true;
@@ -248,34 +242,8 @@ final class Route {
     return dialling;
   }
 
-  /** A cluster may begin to list the profile "value" while a connection is open: SPEC.md 13.20. */
-  private boolean mayGainProfile(Conn connection, long now) {
-    return "value".equals(call.missingProfile(connection))
-        && connection.refreshProfiles(now, startedAt);
-  }
-
   private void failUnsupported(Conn connection, long now) {
-    String profile = requireNonNull(call.missingProfile(connection));
-    if (!profile.equals("value") || !connection.supports("cluster")) {
-      failUnsupported(profile, now);
-      return;
-    }
-    var cause = new NoValuesYet();
-    String message = call + ": the cluster does not support values yet: " + cause.getMessage();
-    var error = new UnsupportedException(message, call.mayHaveHappened());
-    error.initCause(cause);
-    call.giveUp(error, now);
-  }
-
-  /** Moves on from a node that has listed too much. The active node may have values. */
-  void valueRefused(Pending request, long now) {
-    if (request.connection.supports("cluster")) {
-      request.connection.refusedValue(request, now);
-      failed(request, "has no values", now);
-      call.proceed(now);
-    } else {
-      failUnsupported("value", now);
-    }
+    failUnsupported(requireNonNull(call.missingProfile(connection)), now);
   }
 
   void failUnsupported(String profile, long now) {

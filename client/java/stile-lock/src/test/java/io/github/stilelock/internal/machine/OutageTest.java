@@ -140,20 +140,6 @@ class OutageTest {
   }
 
   @Test
-  void helloThatWasOnItsWayDoesNotHideValues() {
-    first.answer("H", "H 1 10.0.0.1:5625 cluster,keep,resume");
-    first.resetConnections();
-    world.run(4000);
-    world.latencyMillis = 10;
-    world.start(new Terms("early", Wire.NO_LIMIT, 3000, 1, false, false, "v"));
-    world.run(15); // The server has answered the hellos, and the client has not read that.
-    first.recover();
-    Acquire later = world.start(new Terms("door", Wire.NO_LIMIT, 3000, 1, false, false, "v"));
-    world.run(100);
-    assertThat(later.result).isCompleted();
-  }
-
-  @Test
   void lockIsInDangerWhenAThirdOfItsLeaseIsLeft() {
     Grant grant = hold(9000, true);
     first.crash();
