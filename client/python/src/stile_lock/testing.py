@@ -39,7 +39,7 @@ finally:
 
 
 class Node:
-    """One stiled of any release, which runs while `with` does. It gets options as flags, and its STILE_ variables."""
+    """One stiled, which runs while `with` does. It gets options as flags, and its STILE_ variables."""
 
     def __init__(self, *options: str, listen: str = "127.0.0.1:0") -> None:
         program = find_stiled()
@@ -102,13 +102,6 @@ class Node:
         self._folder.cleanup()
 
 
-class _IsolatedNode(Node):
-    """Ignores all STILE_ variables, as a Server does, but also works with a stiled that has no test server."""
-
-    def _environment(self) -> dict[str, str]:
-        return {name: value for name, value in os.environ.items() if not name.startswith("STILE_")}
-
-
 try:
     import pytest
 except ImportError:
@@ -118,8 +111,8 @@ else:
     @pytest.fixture
     def stile_node() -> Iterator[str]:
         """The address of a lock server."""
-        with _IsolatedNode() as node:
-            yield node.address
+        with Server() as server:
+            yield server.addresses
 
     @pytest.fixture
     def stile_test_server() -> Iterator[Server]:
