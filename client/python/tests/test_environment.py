@@ -98,6 +98,8 @@ def test_a_server_that_asks_for_everything(tmp_path: Path, monkeypatch: pytest.M
                 assert server.is_held("door")
 
         asyncio.run(main())
+        for path in (secret, cert, own_cert, own_key):  # as an editor on Windows saves them
+            path.write_text(path.read_text(), encoding="utf-8-sig", newline="\r\n")
         with stile.Client.from_env(connect_timeout=30) as locks:
             locks.acquire("door").release()
             certificate(tmp_path), certificate(tmp_path / "client")  # new ones, in the same files

@@ -116,6 +116,23 @@ impl Environment {
         can_reload.then(|| Box::new(move || self.tls_config(asking)) as _)
     }
 
+    /// Returns the text of a PEM file, without byte order marks.
+    #[cfg(feature = "tls")]
+    fn pem(&self, name: &str) -> Result<Option<String>> {
+        use std::io::Read;
+
+        const MAX_FILE: usize = 4 << 20;
+        let Some(path) = self.file(name)? else { return Ok(None) };
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes))
+            .map_err(|error| invalid(name, format!("cannot read the file: {error}")))?;
+        if bytes.len() > MAX_FILE {
+            return Err(invalid(name, "the file has more than 4 MiB: give the right file"));
+        }
+        Ok(Some(String::from_utf8_lossy(&bytes).replace('\u{feff}', "")))
+    }
+
     /// Makes the configuration that the variable `asking` asks for.
     #[cfg(feature = "tls")]
     pub fn tls_config(&self, asking: &str) -> Result<tokio_rustls::rustls::ClientConfig> {
@@ -126,10 +143,12 @@ impl Environment {
         use crate::driver::tls::VERSION_3;
 
         let certificates = |name| {
-            let Some(path) = self.file(name)? else { return Ok(None) };
-            let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-            let all = all.ok().filter(|all: &Vec<_>| !all.is_empty());
-            all.map(Some).ok_or_else(|| invalid(name, "expected a PEM file with BEGIN CERTIFICATE"))
+            let Some(text) = self.pem(name)? else { return Ok(None) };
+            let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+            let all = all.ok().filter(|all| !all.is_empty());
+            all.map(Some).ok_or_else(|| {
+                invalid(name, "expected a PEM file with BEGIN CERTIFICATE, in UTF-8")
+            })
         };
         let provider = CryptoProvider::get_default().ok_or_else(|| {
             let call = "rustls::crypto::aws_lc_rs::default_provider().install_default()";
@@ -150,10 +169,10 @@ impl Environment {
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid(asking, error))?
             .with_root_certificates(roots);
-        match (certificates("STILE_TLS_CERT")?, self.file("STILE_TLS_KEY")?) {
+        match (certificates("STILE_TLS_CERT")?, self.pem("STILE_TLS_KEY")?) {
             (None, None) => Ok(config.with_no_client_auth()),
             (Some(chain), Some(key)) => {
-                let key = PrivateKeyDer::from_pem_file(key).map_err(|_| {
+                let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| {
                     invalid("STILE_TLS_KEY", "expected a PEM file with an unencrypted private key")
                 })?;
                 config.with_client_auth_cert(chain, key).map_err(|error| match error {

@@ -111,7 +111,7 @@ function checkCertificates(path: string, pem: string): string {
 	try {
 		new X509Certificate(pem); // Node would ignore a `ca` that has none
 	} catch {
-		throw new Error(`${path} has no certificate: give a PEM file`);
+		throw new Error(`${path} has no certificate: give a PEM file, saved as UTF-8`);
 	}
 	return pem;
 }

@@ -103,6 +103,12 @@ test("the variables lead to a real node that asks for a secret and a certificate
 	const patient = { log: () => {}, connectTimeoutMs: 30_000, retryForMs: 0 };
 	await using locks = connectFromEnv(patient);
 	assert.equal(await locks.lock("door", () => server.isHeld("door")), true);
+	// An editor on Windows saves them with a byte order mark and CRLF.
+	for (const path of [secret, ca, pem]) {
+		writeFileSync(path, `\ufeff${readFileSync(path, "utf8").replaceAll("\n", "\r\n")}`);
+	}
+	await using saved = connectFromEnv(patient);
+	assert.equal(await saved.lock("door", () => server.isHeld("door")), true);
 	await using wrong = connectFromEnv({ ...patient, secret: "wrong" });
 	await assert.rejects(wrong.acquire("door"), /the secret is missing or wrong \(.*unauthorized/);
 	// A new connection reads the files again.

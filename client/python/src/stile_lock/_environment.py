@@ -113,7 +113,9 @@ def tls_context(ca: Path | None, cert: Path | None, key: Path | None) -> ssl.SSL
     try:
         context = ssl.create_default_context(cafile=ca)
     except OSError as why:
-        raise ValueError(f"STILE_TLS_CA: {ca}: {why.strerror}: give a PEM file with BEGIN CERTIFICATE") from None
+        raise ValueError(
+            f"STILE_TLS_CA: {ca}: {why.strerror}: give a PEM file with BEGIN CERTIFICATE, in UTF-8"
+        ) from None
     try:
         if cert:
             context.load_cert_chain(cert, key, password="")  # without one, OpenSSL would ask at the terminal

@@ -46,26 +46,24 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Returns the first secret of a file, by the rules of `stiled`. Errors never quote the file.
 pub(crate) fn parse(file: &[u8]) -> Result<&[u8], String> {
-    const ADVICE: &str = "save it as UTF-8 without one";
     if file.len() > MAX_FILE {
         return Err("it has more than 64 KiB: give the right file".into());
     }
-    if matches!(file, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && file.contains(&0) {
-        return Err(format!("it begins with a byte order mark, and is UTF-16: {ADVICE}"));
-    }
+    let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
     let mut secrets = Vec::new();
     for (number, mut line) in (1..).zip(file.split(|&b| b == b'\n')) {
         while let [b' ' | b'\t' | b'\r', rest @ ..] | [rest @ .., b' ' | b'\t' | b'\r'] = line {
             line = rest;
         }
-        if line.starts_with("\u{feff}".as_bytes()) {
-            return Err(format!("line {number} begins with a byte order mark: {ADVICE}"));
-        } else if line.len() > wire::MAX_SECRET {
+        if line.len() > wire::MAX_SECRET {
             return Err(format!("line {number} has {} bytes: expected 255 at most", line.len()));
         } else if wire::is_field(line, wire::MAX_SECRET) {
             secrets.push(line);
         } else if !line.is_empty() {
-            return Err(format!("line {number} has a space or a control character in it"));
+            let advice = "remove it, or save the file as UTF-8";
+            return Err(format!(
+                "line {number} has a space or a control character in it: {advice}"
+            ));
         }
     }
     match secrets[..] {

@@ -103,10 +103,21 @@ fn variables_configure_tls_and_code_wins() {
     run(with("STILE_TLS=true SSL_CERT_FILE=ca.pem").env_remove("STILE_TLS_CA"));
     run(&mut program_for(&Node::start(), "STILE_TLS=off"));
     fails(&mut with("STILE_TLS_CA=secret"), "STILE_TLS_CA: expected a PEM file");
+    fails(&mut with("STILE_TLS_CA=/dev/zero"), "STILE_TLS_CA: the file has more than 4 MiB");
     fails(&mut with("STILE_TLS_KEY=app.pem"), "STILE_TLS_KEY: expected a PEM file");
     fails(&mut with("STILE_TLS_KEY=node.key"), "STILE_TLS_KEY: expected the key of STILE_TLS_CERT");
     fails(with("").env_remove("STILE_TLS_KEY"), "go together");
     fails(&mut with("STILE_TLS_CA=app.pem STILE_RETRY_FOR=3s"), "TLS handshake failed");
+}
+
+#[test]
+fn files_may_have_a_byte_order_mark_and_crlf() {
+    let node = secure_node();
+    for name in ["secret", "ca.pem", "app.pem", "app.key"] {
+        let text = fs::read_to_string(node.dir.0.join(name)).unwrap().replace('\n', "\r\n");
+        fs::write(node.dir.0.join(name), format!("\u{feff}{text}")).unwrap();
+    }
+    run(&mut program_for(&node, SECURE));
 }
 
 /// OpenSSL 3.2 and later write version 3 by default.

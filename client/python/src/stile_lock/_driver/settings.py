@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import socket
@@ -57,17 +58,14 @@ def first_secret(content: bytes) -> bytes:
     """Reads a secret file as the server does. The errors never quote it."""
     if len(content) > MAX_SECRET_FILE:
         raise ValueError("it has more than 64 KiB: give the right file")
-    if content.startswith((b"\xff\xfe", b"\xfe\xff")) and 0 in content:
-        raise ValueError("it is UTF-16: save it as UTF-8 without a byte order mark")
     secrets = []
-    for number, raw in enumerate(content.split(b"\n"), 1):
+    for number, raw in enumerate(content.removeprefix(codecs.BOM_UTF8).split(b"\n"), 1):
         line = raw.strip(b" \t\r")
-        if line.startswith(b"\xef\xbb\xbf"):
-            raise ValueError(f"line {number} begins with a byte order mark: save it as UTF-8 without one")
         if len(line) > 255:
             raise ValueError(f"line {number} has {len(line)} bytes, and a secret has 255 at most")
         if line and not wire.valid_secret(line):
-            raise ValueError(f"line {number} has a space or a control character in it")
+            advice = "remove it, or save the file as UTF-8"
+            raise ValueError(f"line {number} has a space or a control character in it: {advice}")
         if line:
             secrets.append(line)
     if not secrets:

@@ -17,10 +17,8 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
-import java.util.Collection;
 import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -32,8 +30,16 @@ import javax.net.ssl.TrustManagerFactory;
 /** Reads certificates and keys from PEM files, as the servers do. No error quotes the content. */
 final class Pem {
   private static final int MAX_SIZE = 4 << 20;
-  private static final Pattern BLOCK =
-      Pattern.compile("-----BEGIN (?:([A-Z0-9 ]++)-----([A-Za-z0-9+/=\\s]++)-----END \\1-----)?");
+  private static final String BYTE_ORDER_MARK = "(?m)^\u00ef\u00bb\u00bf";
+  private static final Pattern KEY =
+      Pattern.compile(
+          "-----BEGIN ([A-Z ]{0,16}PRIVATE KEY)-----([A-Za-z0-9+/=\\s]++)-----END \\1-----");
+
+  /** The JDK refuses a file that has any other block beside its certificates, such as their key. */
+  private static final Pattern OTHER_BLOCK =
+      Pattern.compile(
+          "-----BEGIN (?!CERTIFICATE-|PKCS7-)([A-Z0-9 ]++)-----[^-]*+-----END \\1-----");
+
   private static final int SEQUENCE = 0x30;
   private static final int OCTET_STRING = 0x04;
   private static final byte[] VERSION_0 = {0x02, 0x01, 0x00};
@@ -44,22 +50,17 @@ final class Pem {
 
   static TrustManager[] authorities(Path file) {
     try {
-      return trust(certificates(file));
+      KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+      store.load(null, null);
+      for (Certificate authority : certificates(file)) {
+        store.setCertificateEntry("authority-" + store.size(), authority);
+      }
+      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      trust.init(store);
+      return trust.getTrustManagers();
     } catch (IOException | GeneralSecurityException e) {
       throw new IllegalArgumentException("cannot use the authorities in " + file + ": " + e, e);
     }
-  }
-
-  static TrustManager[] trust(Collection<? extends Certificate> authorities)
-      throws IOException, GeneralSecurityException {
-    KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
-    store.load(null, null);
-    for (Certificate authority : authorities) {
-      store.setCertificateEntry("authority-" + store.size(), authority);
-    }
-    var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-    trust.init(store);
-    return trust.getTrustManagers();
   }
 
   static KeyManager[] identity(Path certificateFile, Path keyFile) {
@@ -87,44 +88,33 @@ final class Pem {
   }
 
   private static List<Certificate> certificates(Path file) {
-    var certificates = new ArrayList<Certificate>();
-    for (Block block : blocks(file)) {
-      if (block.label().equals("CERTIFICATE")) {
-        try {
-          var der = new ByteArrayInputStream(block.der());
-          certificates.add(CertificateFactory.getInstance("X.509").generateCertificate(der));
-        } catch (CertificateException e) {
-          throw invalid(file, "has a malformed certificate: restore or remove it");
-        }
-      }
+    String text = OTHER_BLOCK.matcher(text(file)).replaceAll("");
+    var input = new ByteArrayInputStream(text.getBytes(ISO_8859_1));
+    List<Certificate> certificates;
+    try {
+      certificates =
+          List.copyOf(CertificateFactory.getInstance("X.509").generateCertificates(input));
+    } catch (CertificateException e) {
+      certificates = List.of(); // Its message may quote the file.
     }
     if (certificates.isEmpty()) {
-      throw invalid(file, "has no certificate: give PEM, with BEGIN CERTIFICATE");
+      throw invalid(
+          file,
+          "has no certificate, or a malformed one: give PEM, with BEGIN CERTIFICATE, in UTF-8");
     }
     return certificates;
   }
 
   private static Block keyBlock(Path file) {
-    return blocks(file).stream()
-        .filter(block -> block.label().endsWith("PRIVATE KEY"))
-        .findFirst()
-        .orElseThrow(() -> invalid(file, "has no private key: give PEM, with BEGIN PRIVATE KEY"));
-  }
-
-  private static List<Block> blocks(Path file) {
-    var blocks = new ArrayList<Block>();
-    Matcher block = BLOCK.matcher(text(file));
-    while (block.find()) {
-      try {
-        if (block.group(1) == null) {
-          throw new IllegalArgumentException();
-        }
-        blocks.add(new Block(block.group(1), Base64.getMimeDecoder().decode(block.group(2))));
-      } catch (IllegalArgumentException e) {
-        throw invalid(file, "is malformed in block " + (blocks.size() + 1) + ": restore it");
-      }
+    Matcher key = KEY.matcher(text(file));
+    if (!key.find()) {
+      throw invalid(file, "has no private key: give PEM, with BEGIN PRIVATE KEY, in UTF-8");
     }
-    return blocks;
+    try {
+      return new Block(key.group(1), Base64.getMimeDecoder().decode(key.group(2)));
+    } catch (IllegalArgumentException e) {
+      throw invalid(file, "has a malformed key: restore it");
+    }
   }
 
   private static String text(Path file) {
@@ -137,13 +127,10 @@ final class Pem {
     if (text.length() > MAX_SIZE) {
       throw invalid(file, "has more than 4 MiB: give the right file");
     }
-    if (text.startsWith("\u00ff\u00fe") || text.startsWith("\u00fe\u00ff")) {
-      throw invalid(file, "is UTF-16: save it as UTF-8");
-    }
     if (text.contains("BEGIN ENCRYPTED") || text.contains("Proc-Type: 4,ENCRYPTED")) {
       throw invalid(file, "has an encrypted key: decrypt it with `openssl pkey`");
     }
-    return text;
+    return text.replaceAll(BYTE_ORDER_MARK, "");
   }
 
   private static IllegalArgumentException invalid(Path file, String problem) {

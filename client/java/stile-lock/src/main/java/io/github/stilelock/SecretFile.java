@@ -11,6 +11,7 @@ import java.util.ArrayList;
 /** Reads a secret by the rule of the servers, so that both can use one file. */
 final class SecretFile {
   private static final int MAX_SIZE = 64 * 1024;
+  private static final String BYTE_ORDER_MARK = "^\u00ef\u00bb\u00bf";
 
   private SecretFile() {}
 
@@ -29,16 +30,11 @@ final class SecretFile {
 
   private static String parse(String bytes) {
     refuseIf(bytes.length() > MAX_SIZE, "it has more than 64 KiB");
-    refuseIf(
-        (bytes.startsWith("\u00ff\u00fe") || bytes.startsWith("\u00fe\u00ff"))
-            && bytes.contains("\0"),
-        "it is UTF-16");
     var secrets = new ArrayList<String>();
     int number = 0;
-    for (String line : bytes.split("\n")) {
+    for (String line : bytes.replaceFirst(BYTE_ORDER_MARK, "").split("\n")) {
       String where = "line " + ++number;
       String secret = line.replaceAll("^[ \t\r]+|(?<![ \t\r])[ \t\r]++\\z", "");
-      refuseIf(secret.startsWith("\u00ef\u00bb\u00bf"), where + " begins with a byte order mark");
       refuseIf(secret.length() > 255, where + " has " + secret.length() + " bytes");
       refuseIf(
           secret.chars().anyMatch(c -> c <= ' ' || c == 0x7f),

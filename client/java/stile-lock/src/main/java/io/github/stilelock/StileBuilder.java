@@ -7,13 +7,10 @@ import io.github.stilelock.internal.driver.Log;
 import io.github.stilelock.internal.machine.Address;
 import io.github.stilelock.internal.machine.Settings;
 import io.github.stilelock.internal.machine.Wire;
-import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.NoSuchAlgorithmException;
-import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -118,19 +115,10 @@ public final class StileBuilder {
    * @throws IllegalArgumentException if the file cannot be read or has no certificate
    */
   public StileBuilder tls(Path authorities) {
-    try (var pem = Files.newInputStream(authorities)) {
-      var certificates = CertificateFactory.getInstance("X.509").generateCertificates(pem);
-      if (certificates.isEmpty()) {
-        throw new IllegalArgumentException(authorities + " has no certificate");
-      }
-      TrustManager[] managers = Pem.trust(certificates);
-      trust = log -> managers;
-      tls = null;
-      return this;
-    } catch (IOException | GeneralSecurityException e) {
-      throw new IllegalArgumentException(
-          "cannot read certificates from " + authorities + ": " + e, e);
-    }
+    TrustManager[] managers = Pem.authorities(authorities);
+    trust = log -> managers;
+    tls = null;
+    return this;
   }
 
   void reloadedAuthorities(Path file) {

@@ -41,6 +41,7 @@ class EnvironmentTest {
       cp joined.pem joined.key
       head -c 300 cert.pem > cut.pem
       echo open-sesame > secret
+      cat ec.key ec.pem > with-key.pem; cp with-key.pem with-key.key
       """;
 
   @TempDir static Path files;
@@ -79,10 +80,27 @@ class EnvironmentTest {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"ec", "sec1", "ed25519", "rsa", "pkcs1", "joined"})
+  @ValueSource(strings = {"ec", "sec1", "ed25519", "rsa", "pkcs1", "joined", "with-key"})
   void clientGetsALockWithEachFormatOfKey(String pair) throws Exception {
     try (Stile locks = Stile.fromEnv(variables(pair)).connect()) {
       locks.acquire(pair).release();
+    }
+  }
+
+  @Test
+  void filesMayHaveAByteOrderMarkAndCrlf(@TempDir Path saved) throws Exception {
+    var variables = variables("ec");
+    for (String name :
+        List.of("STILE_SECRET_FILE", "STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY")) {
+      String text = Files.readString(Path.of(variables.get(name)));
+      Path file = Files.writeString(saved.resolve(name), "\ufeff" + text.replace("\n", "\r\n"));
+      variables.put(name, file.toString());
+    }
+    StileBuilder coded = Stile.fromEnv(variables).tls(saved.resolve("STILE_TLS_CA"));
+    for (StileBuilder builder : List.of(Stile.fromEnv(variables), coded)) {
+      try (Stile locks = builder.connect()) {
+        locks.acquire("saved").release();
+      }
     }
   }
 
@@ -153,7 +171,7 @@ class EnvironmentTest {
     "STILE_TLS, maybe, true or false",
     "STILE_TLS_CA, '', without a value",
     "STILE_TLS_CA, @secret, no certificate",
-    "STILE_TLS_CA, @cut.pem, block 1",
+    "STILE_TLS_CA, @cut.pem, malformed",
     "STILE_TLS_CA, /dev/zero, 4 MiB",
     "STILE_TLS_KEY, ' ', go together",
     "STILE_TLS_KEY, @ec.pem, no private key",

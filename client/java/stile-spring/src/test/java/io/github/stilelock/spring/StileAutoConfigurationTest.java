@@ -203,10 +203,11 @@ class StileAutoConfigurationTest {
 
   @Test
   void secretFileFollowsTheRuleOfTheServers(@TempDir Path directory) throws Exception {
-    Path file = Files.writeString(directory.resolve("secret"), "\ufeffopen-sesame\n");
+    Path file = Files.writeString(directory.resolve("secret"), "open sesame\n");
     runner
         .withPropertyValues("stile.secret-file=" + file)
-        .run(context -> assertThat(context).getFailure().hasMessageContaining("byte order mark"));
+        .run(
+            context -> assertThat(context).getFailure().hasMessageContaining("line 1 has a space"));
   }
 
   @SuppressWarnings("rawtypes")
