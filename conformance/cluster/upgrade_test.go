@@ -258,7 +258,7 @@ func TestUpgradeWhileANodeIsMissing(t *testing.T) {
 const pinnedTooLow = "--max-cluster-version=3"
 
 // If the upgraded nodes got ready through each other, the pinned node would be left alone with a table, and would
-// become a second active node. So the first upgraded node ends, and says what to do.
+// become a second active node. So the first upgraded node ends, says what to do, and leaves the way back open.
 func TestUpgradeBesideAPinnedNode(t *testing.T) {
 	t.Parallel()
 	for _, mode := range allModes {
@@ -296,6 +296,12 @@ func upgradeBesideAPinnedNode(t *testing.T, mode string, upgraded int) {
 		t.Error("the pinned node has become active")
 	}
 
+	// The upgraded node has not marked its directory, so the release can take its place again.
+	c.start(upgraded)
+	c.settled(1)
+	c.awaitVersion(3)
+	c.stop(upgraded)
+
 	c.stop(3)
 	status, said, err = rig.Run(rig.Patience, stiled, c.Node(3).Args(pinnedTooLow)...)
 	if status != 2 || !strings.Contains(said, "remove that setting") {
@@ -309,11 +315,32 @@ func upgradeBesideAPinnedNode(t *testing.T, mode string, upgraded int) {
 	c.released(1, held)
 }
 
+// A pinned node that was missing gets the table from the active node of the release. The upgraded standby ends then,
+// or both standbys would take over at the next failover.
+func TestUpgradeBesideALatePinnedNode(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"async", "sync"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			c := startWithoutThirdNode(t, mode)
+			held := c.hold(1, 10, time.Hour)
+			c.replace(2, stiled)
+			c.start(3, pinnedTooLow)
+			standby := c.Node(2)
+			until(t, "the upgraded node has ended", func() bool { return !standby.Running() })
+			if !strings.Contains(standby.Tail(3), "remove its --max-cluster-version") {
+				t.Error("the upgraded node does not say what to do")
+			}
+			c.settled(1)
+			c.stillHeld(1, held)
+		})
+	}
+}
+
 // A pinned node that starts beside an active node of this commit stays out, and does not end that node.
 func TestUpgradeKeepsAPinnedNodeOut(t *testing.T) {
 	t.Parallel()
-	// For a failure timeout after its start, a node ends beside such a peer unless it is active.
-	c := newCluster(t, 2, false, "--failure-timeout=10s")
+	c := newCluster(t, 2, false, longTimeout)
 	pinned := c.Node(2)
 	pinned.Binary = released(t, "stiled")
 	c.start(1)
