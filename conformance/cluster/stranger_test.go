@@ -20,7 +20,9 @@ func TestStranger(t *testing.T) {
 	ok(t, os.WriteFile(file, []byte("the-secret-of-this-cluster"), 0o600))
 	c := startCluster(t, 3, false, "--cluster-secret-file", file)
 	const nonce = "000102030405060708090a0b0c0d0e0f"
-	hello := append(binary.LittleEndian.AppendUint16(nil, 40), make([]byte, 40+32)...)
+	const introduction, handshakeVersion = "4 4 stranger settings=", 2
+	hello := append(binary.LittleEndian.AppendUint16(nil, uint16(len(introduction))), introduction...)
+	hello = append(binary.LittleEndian.AppendUint16(hello, 40), make([]byte, 40+32)...)
 	for name, said := range map[string]string{
 		"says nothing more":         "N 1 1 0 abc 1 " + nonce + "\n",
 		"has no proof":              "N 1 1 0 abc 1 " + nonce + "\n" + string(hello),
@@ -37,7 +39,7 @@ func TestStranger(t *testing.T) {
 			go fmt.Fprint(conn, said)
 			conn.SetReadDeadline(time.Now().Add(6 * failureTimeout))
 			got, err := io.ReadAll(conn)
-			if len(got) > 17 || len(got) > 0 && got[0] != 1 {
+			if len(got) > 17 || len(got) > 0 && got[0] != handshakeVersion {
 				t.Errorf("it was told %q", got)
 			}
 			if name == "has no proof" && len(got) != 17 {
