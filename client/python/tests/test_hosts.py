@@ -21,7 +21,6 @@ import freezegun
 import pytest
 
 import stile_lock as stile
-from stile_lock.testing import Node
 
 ENVIRONMENT = os.environ | {"PYTHONPATH": str(Path(stile.__file__).parents[1])}
 
@@ -241,13 +240,6 @@ def test_a_generator_that_is_closed_waits_for_its_release(stile_node: str, monke
             assert not locks._drive().machine.grants
 
     asyncio.run(main())
-
-
-def test_the_test_server_ignores_the_variables_of_the_application(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("STILE_ADDR", "127.0.0.1:1")
-    monkeypatch.setenv("STILE_MAX_LEASE", "100s")
-    with Node() as node, stile.Client(node.address, retry_for=60) as locks, locks.lock("door", lease=500) as lock:
-        assert lock.expires < time.monotonic() + 100, "the server's own settings still count"
 
 
 def test_slow_lookups_do_not_keep_a_program_from_exiting(stile_node: str) -> None:

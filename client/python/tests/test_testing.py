@@ -81,10 +81,9 @@ def listens(address: str) -> bool:
 def test_the_servers_end_with_their_process_and_need_no_pytest(end: str) -> None:
     process = script("""
 import sys; sys.modules["pytest"] = None
-from stile_lock.testing import Node, Server
-server, node = Server(), Node()
-node.start()
-print(server.addresses, node.address, flush=True)
+from stile_lock.testing import Server
+server, cluster = Server(), Server(nodes=3)
+print(server.addresses, cluster.addresses.split(",")[-1], flush=True)
 sys.stdin.read()
 """)
     assert process.stdout
