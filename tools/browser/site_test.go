@@ -42,21 +42,21 @@ func buildSite(t *testing.T, page string) (site, printed string, err error) {
 	}
 	ok(t, os.WriteFile(filepath.Join(checkout, "tools/site/SUMMARY.md"), []byte("[Page](../../README.md)\n"), 0o644))
 	ok(t, os.WriteFile(filepath.Join(checkout, "README.md"), []byte(page), 0o644))
-	removeRedirects(t, filepath.Join(checkout, "tools/site/book.toml"))
+	removeChapterSettings(t, filepath.Join(checkout, "tools/site/book.toml"))
 	build := exec.CommandContext(t.Context(), python, "tools/site/build.py", mdbook, "site")
 	build.Dir = checkout
 	output, err := build.CombinedOutput()
 	return filepath.Join(checkout, "site"), string(output), err
 }
 
-// removeRedirects cuts the settings off at the redirects, because from there on they name pages that a manual of one page lacks.
-func removeRedirects(t *testing.T, file string) {
+// removeChapterSettings cuts off the last table of the settings, which names pages that a manual of one page lacks.
+func removeChapterSettings(t *testing.T, file string) {
 	t.Helper()
-	const table = "[output.html.redirect]\n"
+	const table = "[output.html.search.chapter]\n"
 	settings, err := os.ReadFile(file)
 	ok(t, err)
 	before, _, _ := strings.Cut(string(settings), table)
-	ok(t, os.WriteFile(file, []byte(before+table), 0o644))
+	ok(t, os.WriteFile(file, []byte(before), 0o644))
 }
 
 func allowReadingTheClipboard(ctx context.Context, target *chromedp.Target) error {
