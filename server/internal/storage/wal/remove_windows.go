@@ -3,6 +3,8 @@ package wal
 import (
 	"os"
 	"path/filepath"
+
+	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
 // Remove implements FS. Windows can't remove an open file, so its blocks are freed at once.
@@ -10,5 +12,5 @@ func (d Dir) Remove(name string) error {
 	if err := os.Remove(filepath.Join(string(d), name)); err != nil {
 		return err
 	}
-	return d.Sync()
+	return disk.SyncDir(string(d))
 }
