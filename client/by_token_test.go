@@ -133,7 +133,7 @@ func TestRenew(t *testing.T) {
 		if h, _ := d.left(); h != 1 {
 			t.Error("not held after a minute")
 		}
-		l.Release(bg)
+		_ = l.Release(bg)
 		released := w.ms()
 		l.Renew(bg)
 		if took := w.ms() - released; took != 0 {
