@@ -4,5 +4,5 @@ go 1.26
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
+	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 )

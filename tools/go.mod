@@ -16,7 +16,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
+	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 	github.com/valkey-io/valkey-go v1.0.80
 	go.etcd.io/etcd/client/v3 v3.6.16
 	go.uber.org/zap v1.28.0

@@ -42,7 +42,7 @@ require (
 	github.com/mattn/go-isatty v0.0.24 // indirect
 	github.com/ncruces/go-strftime v1.1.0 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818 // indirect
+	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5 // indirect
 	github.com/stile-lock/stile/server v1.0.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0

@@ -44,7 +44,7 @@ require (
 	github.com/planetscale/vtprotobuf v0.6.1-0.20240319094008-0393e58bdf10 // indirect
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.2 // indirect
 	github.com/sirupsen/logrus v1.9.4 // indirect
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
+	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 	github.com/stile-lock/stile/tools v1.0.0
 	github.com/tonistiigi/go-csvvalue v0.0.0-20240814133006-030d3b2625d0 // indirect
 	github.com/ulikunitz/xz v0.5.18 // indirect

@@ -7,7 +7,7 @@ require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
+	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 	github.com/stile-lock/stile/tools v1.0.0
 	golang.org/x/net v0.65.0
 	golang.org/x/sys v0.51.0
