@@ -7,7 +7,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d
+	github.com/stile-lock/stile/client v0.0.0-20270105111818-ce8c3e0019d8
 	github.com/stile-lock/stile/conformance v1.0.0
 	modernc.org/sqlite v1.64.0
 )

@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20270104220445-b0135867d04d // indirect
+require github.com/stile-lock/stile/client v0.0.0-20270105111818-ce8c3e0019d8 // indirect
