@@ -40,7 +40,6 @@ func TestRefusedFilesHaveARemedy(t *testing.T) {
 	t.Parallel()
 	dir, other := t.TempDir(), t.TempDir()
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	segments, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	if err != nil || len(segments) == 0 {

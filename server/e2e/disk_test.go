@@ -40,7 +40,6 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 	quorum := []string{"--replication=quorum"}
 	dir := t.TempDir()
 	n := startIn(t, dir, quorum...)
-	n.waitFor("moved the Raft log")
 	n.dial().acquire("kept", "3600")
 	before := size(t, firstFile(dir))
 	n.dial().acquire("lost", "3600")
@@ -57,7 +56,6 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 
 	n.kill()
 	must(t, os.RemoveAll(filepath.Join(dir, "wal")))
-	must(t, os.RemoveAll(filepath.Join(dir, "log")))
 	refusesToStart(t, stiled, dir, 1, quorum, "missing or empty", "--discard-log")
 	refusesToStart(t, stiled, dir, 2, nil, "set --replication quorum")
 	repair(t, 0, "No file of the log was left", "--discard-log", "--state-dir="+dir)
@@ -70,8 +68,9 @@ func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
 	for _, removed := range [][]string{{"wal", "last-write"}, {"wal/*", "log", "last-write"}, {"wal", "log/*", "last-write"}} {
 		dir := t.TempDir()
 		n := startIn(t, dir, "--replication=quorum")
-		n.waitFor("moved the Raft log")
 		n.kill()
+		// A state directory of an earlier release also has this directory.
+		must(t, os.MkdirAll(filepath.Join(dir, "log", "ffffffffffffffff.log"), 0o700))
 		for _, pattern := range removed {
 			paths, _ := filepath.Glob(filepath.Join(dir, pattern))
 			for _, path := range paths {
@@ -88,7 +87,7 @@ func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
 func (c *quorumCluster) loseEnd(key string) {
 	c.t.Helper()
 	for _, p := range c.nodes {
-		p.waitFor("moved the Raft log")
+		p.waitFor("cluster version raised") // so it has the log of the first term
 	}
 	c.end(2, syscall.SIGKILL)
 	before := size(c.t, firstFile(c.dirs[1]))
@@ -129,7 +128,6 @@ func TestFilesAreCleanedUp(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			n := startIn(t, dir, "--replication=quorum")
-			n.waitFor("moved the Raft log")
 			n.dial().acquire("before", "3600")
 			must(t, clean(firstFile(dir)))
 			n.dial().acquire("after", "3600")
@@ -152,7 +150,6 @@ func TestLongLogIsCleanedUp(t *testing.T) {
 	key := func(i int) string { return fmt.Sprintf("%0250d", i) }
 	dir := t.TempDir()
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	ask := func(step int, answer string) {
 		c := n.dial()
 		for first := 0; first < keys; first += depth * step {
@@ -188,7 +185,6 @@ func TestRepairAsRoot(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	each := func(f func(path string, info os.FileInfo) error) {
 		must(t, filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {

@@ -57,9 +57,6 @@ func TestANodeOfRootKeepsTheOwnerOfTheStateDirectory(t *testing.T) {
 				must(t, os.Symlink(dirs[1], filepath.Join(dirs[0], "wal")))
 			}
 			n := startIn(t, dirs[0], "--replication="+c.mode, "--audit-log="+filepath.Join(dirs[0], "audit"))
-			if c.mode == "quorum" {
-				n.waitFor("moved the Raft log")
-			}
 			n.dial().acquire("key", "10")
 			n.kill()
 			for _, dir := range dirs {
@@ -78,7 +75,6 @@ func TestANodeOfRootGivesAwayNoFileBehindALink(t *testing.T) {
 	must(t, os.Symlink(missing, filepath.Join(dir, "last-write")))
 	must(t, os.Symlink(ofRoot, filepath.Join(dir, "wal")))
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	for _, path := range []string{ofRoot, existing, missing, firstFile(dir)} {
 		if ownerOf(t, path) != 0 {
@@ -92,7 +88,6 @@ func TestRootRepairsWhatOnlyRootCanReach(t *testing.T) {
 	t.Parallel()
 	dir := dirOfService(t)
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	repair(t, 0, "", "--force-new-cluster", "--state-dir="+dir)
 	repair(t, 0, "", "--discard-log", "--state-dir="+dir)

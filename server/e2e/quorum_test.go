@@ -305,7 +305,6 @@ func TestQuorumLogAtStart(t *testing.T) {
 	dir := t.TempDir()
 	n := startIn(t, dir, "--replication=quorum")
 	n.dial().acquire("kept", "3600")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	refusesToStart(t, stiled, dir, 2, nil, "set --replication quorum")
 

@@ -39,7 +39,6 @@ func TestTheManualListsTheFilesOfTheStateDirectory(t *testing.T) {
 		}))
 	}
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.kill()
 	check()
 	repair(t, 0, "", "--discard-log", "--state-dir="+dir)

@@ -159,7 +159,6 @@ func TestLogWhoseVolumeIsMissing(t *testing.T) {
 	unmounted := t.TempDir()
 	dir := withVolume(t, unmounted, "empty")
 	n := startIn(t, dir, "--replication=quorum")
-	n.waitFor("moved the Raft log")
 	n.dial().acquire("kept", "3600")
 	n.kill()
 	refusesToStart(t, stiled, unmounted, 1, []string{"--replication=quorum"}, "missing or empty", "mount it and start the node again")
