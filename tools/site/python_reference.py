@@ -19,7 +19,7 @@ def choose_names() -> None:
     """pdoc shows the names in __all__, in that order."""
     stile_lock.__all__ = list(dict.fromkeys([*CLIENTS, *LOCKS, *stile_lock.__all__, "testing"]))
     fixtures = {name: inspect.unwrap(value) for name, value in vars(testing).items() if name.startswith("stile_")}
-    vars(testing).update(fixtures, __all__=["Server", *fixtures, "Node"])
+    vars(testing).update(fixtures, __all__=["Server", *fixtures])
 
 
 def replace_private_results() -> None:
