@@ -3,6 +3,8 @@ package browser
 import (
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // What the page of a standby shows is that node's own, and says so once; that a
@@ -56,6 +58,22 @@ func TestAStandbyNamesHoldersAndWaiters(t *testing.T) {
 	c.Node(1).Kill()
 	p.shows("#active h2", "Node 1, "+c.Node(2).Advertise+", is active")
 	p.shows("#list li:first-child summary .line", "worker/0", "worker/1")
+}
+
+// A client that says no hello has no name, and only its connection to the active node tells its address.
+func TestAHolderWithoutAName(t *testing.T) {
+	c := startCluster(t, 2, "--failback-delay=manual")
+	const key = "orders/42"
+	conn, err := rig.Dial(c.Node(1).Advertise)
+	ok(t, err)
+	defer func() { _ = conn.Close() }()
+	_, err = conn.Ask(rig.Patience, "A %s 0 600", key)
+	ok(t, err)
+	enqueue(t, c.Node(1), connect(t, c, "worker/1"), key, 1)
+	p := open(t, newBrowser(t), c.Node(2).Admin, view(1280, 900))
+	p.shows("#list li:first-child summary .line", "holder unknown", "worker/1")
+	p.do(click("#list li:first-child summary"))
+	p.shows("#list .detail", "Held by see the active node’s page")
 }
 
 // Through a standby's admin port the page shows the active node, also after a failover.
