@@ -207,8 +207,7 @@ signs:
     args: [sign-blob, --yes, "--bundle=${signature}", "${artifact}"]
 
 # dpkg and rpm sort these versions by the time of the commit, and below the next release. The count of commits
-# decides between commits of the same second, as after a rebase. The word must sort
-# after "snapshot", which 6ec80cd6 and earlier commits have in its place, followed only by the hash.
+# decides between commits of the same second, as after a rebase.
 snapshot:
   version_template: "{{ incpatch .Version }}-source.{{ .Env.STILE_EPOCH }}.{{ .Env.STILE_COUNT }}.g{{ .Env.STILE_COMMIT }}"
 

@@ -30,7 +30,6 @@ func TestBuildsOfACloneSortByTime(t *testing.T) {
 		return fields.Replace(readReleaseConfig(t).Snapshot.Version)
 	}
 	rising := []string{
-		"0.0.1~snapshot.999999999999", "0.0.1~snapshot.ffffffffffff", // from 6ec80cd6 and earlier commits
 		build("1800000000", "9", "ffffffffffff"), build("1800000000", "10", "111111111111"),
 		build("1800000001", "1", "000000000000"), // from a shallow clone
 		"0.0.1",

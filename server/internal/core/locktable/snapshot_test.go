@@ -65,7 +65,6 @@ func TestASnapshotForAMergeNamesTheOldHoldersBesideANewOne(t *testing.T) {
 	}
 }
 
-// Earlier releases apply the row that names a holder like any change.
 func TestTheRowThatNamesAHolderChangesNothing(t *testing.T) {
 	x := newTable(t)
 	x.take(Acquire{Session: 1, Share: 2, Lease: time.Hour})

@@ -123,7 +123,7 @@ func (f *flood) start() error {
 		if err == nil && s.isOverLimit() {
 			return true, s.Close()
 		}
-		if errors.Is(err, load.ErrRefused) { // an older node refuses the hello
+		if errors.Is(err, load.ErrRefused) { // the node may refuse the hello itself
 			return true, nil
 		}
 		return false, err
