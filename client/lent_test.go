@@ -225,10 +225,14 @@ func TestTheSecretOfCredentialsIsCopied(t *testing.T) {
 		var memory lender
 		secret := memory.lend("sesame")
 		credentials := Credentials(func(context.Context) (string, *tls.Config, error) { return secret, nil, nil })
+		otherHasSecret := make(chan struct{}, 1)
 		w.client("n0:5625,n1:5625", credentials, func(c *config) {
 			c.lookUp = func(_ context.Context, host string) ([]string, error) {
 				time.Sleep(100 * time.Millisecond)
-				if host == "n0" {
+				if host == "n1" {
+					otherHasSecret <- struct{}{}
+				} else {
+					<-otherHasSecret
 					memory.overwrite()
 				}
 				return []string{host}, nil
