@@ -17,10 +17,6 @@ func maxVersion(cfg *config.Config) int {
 // CheckVersion returns raftlog.ErrSettings if the settings don't allow the cluster version that the state
 // directory has.
 func CheckVersion(cfg *config.Config, stored int) error {
-	if maxVersion(cfg) < versions.Oldest {
-		return fmt.Errorf("%w: this release needs cluster version %d, and --max-cluster-version is %d: remove that setting; "+
-			"in a cluster, remove it on all nodes while they still run the previous release", raftlog.ErrSettings, versions.Oldest, cfg.MaxClusterVersion)
-	}
 	if stored <= maxVersion(cfg) {
 		return nil
 	}

@@ -57,7 +57,7 @@ type Config struct {
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer is considered failed. Must be at least 3 heartbeat intervals and at most 1m. Default: ${default}."`
 	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, up to 1m. In quorum mode the wait is also limited to twice --failure-timeout. Default: ${default}."`
 
-	MaxClusterVersion int `default:"0" help:"Highest cluster version that this node allows. Set it during an upgrade so that you can roll back. Default: 0, which means no limit."`
+	MaxClusterVersion int `default:"0" help:"Highest cluster version that this node allows, at least 4. Set it during an upgrade so that you can roll back. Default: 0, which means no limit."`
 
 	MaxConnections   int `default:"10000" help:"Maximum number of connections. Default: ${default}."`
 	MaxHeld          int `default:"10000000" help:"Maximum number of held locks. Each holder of a semaphore or read lock counts as one lock. The node also refuses new locks when it is short of memory or, in quorum mode, when no majority of the nodes has disk space for them. Default: ${default}."`

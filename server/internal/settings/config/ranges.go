@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // checkRanges refuses durations and numbers that are too small or too great.
@@ -57,6 +58,10 @@ func (c *Config) checkRanges() error {
 		if n.is < n.min || n.is > n.max {
 			return fmt.Errorf("%s %d is out of range: want %d to %d", n.name, n.is, n.min, n.max)
 		}
+	}
+	if c.MaxClusterVersion != 0 && c.MaxClusterVersion < versions.Oldest {
+		return fmt.Errorf("--max-cluster-version %d is out of range: this release needs version %d, so remove that setting; "+
+			"in a cluster, remove it on all nodes while they still run the previous release", c.MaxClusterVersion, versions.Oldest)
 	}
 	return nil
 }
