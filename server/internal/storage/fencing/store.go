@@ -86,6 +86,9 @@ func OpenStore(dir string) (*Store, error) {
 	// The kernel releases the lock when the process ends.
 	if err := disk.Lock(lock); err != nil {
 		defer lock.Close()
+		if !errors.Is(err, disk.ErrLocked) {
+			return nil, fmt.Errorf("state directory %s can't be locked: %w; choose one on a local disk with --state-dir", dir, err)
+		}
 		pid, _ := io.ReadAll(io.LimitReader(lock, 20))
 		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(string(pid), err.Error()))
 	}

@@ -10,11 +10,15 @@ import (
 	"strings"
 )
 
+// ErrLocked says that another process has locked a file.
+var ErrLocked = errors.New("the file is locked")
+
 // Lock locks a file against other processes, or fails at once. They can still read it. The system
 // releases the lock when the file is closed, and when the process ends.
 func Lock(f *os.File) error { return lock(f) }
 
-// SyncDir writes the entries of a directory to the disk.
+// SyncDir writes the entries of a directory to the disk. It does nothing on a file system that can't sync a directory,
+// such as some shared folders of virtual machines.
 func SyncDir(dir string) error { return syncDir(dir) }
 
 // SyncData writes the data and the size of a file to the disk. Unlike f.Sync it need not wait for the file's times.

@@ -27,8 +27,8 @@ func TestLock(t *testing.T) {
 	if err := Lock(first); err != nil {
 		t.Fatal(err)
 	}
-	if Lock(second) == nil {
-		t.Fatal("the file was locked twice")
+	if err := Lock(second); !errors.Is(err, ErrLocked) {
+		t.Fatalf("the second lock: %v", err)
 	}
 	if text, err := os.ReadFile(name); string(text) != "pid 1" {
 		t.Errorf("the locked file reads %q, %v", text, err)
