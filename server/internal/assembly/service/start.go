@@ -65,6 +65,10 @@ func (s *Service) awaitActive() error {
 		case now.CannotPersist && time.Since(begin) > 10*time.Second:
 			return errors.New("the state directory can't be written: see the error above")
 		}
-		time.Sleep(time.Millisecond)
+		select {
+		case err := <-s.runtime.Failed():
+			return fmt.Errorf("can't go on: %w", err)
+		case <-time.After(time.Millisecond):
+		}
 	}
 }
