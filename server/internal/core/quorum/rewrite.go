@@ -13,7 +13,8 @@ const maxRewritten = 4 << 20
 // rewritten returns all that the disk should have, as batches with their indexes. They may be read by
 // any goroutine, as entries never change.
 func (m *Member) rewritten() iter.Seq2[uint64, []byte] {
-	head := AppendID(appendVersion(nil, m.disk.version), m.id)
+	// The old files stay before the new one for as long as their removal is refused.
+	head := AppendID(appendVersion([]byte{itemDiscarded}, m.disk.version), m.id)
 	if m.base().GetIndex() > 0 {
 		head = appendBase(head, itemBase, m.base())
 	}

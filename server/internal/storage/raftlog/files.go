@@ -135,10 +135,11 @@ func makeDir(dir string) error {
 // Remove succeeds if the file is gone already.
 func (f *files) Remove(name string) error {
 	path := f.path(name)
-	delete(f.paths, name)
-	if err := wal.Dir(filepath.Dir(path)).Remove(filepath.Base(path)); !errors.Is(err, fs.ErrNotExist) {
+	err := wal.Dir(filepath.Dir(path)).Remove(filepath.Base(path))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	delete(f.paths, name)
 	return nil
 }
 

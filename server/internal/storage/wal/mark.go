@@ -112,6 +112,9 @@ func (l *Log) setMark(to position) error {
 
 // Size is the length of all files.
 func (l *Log) Size() (bytes int64) {
+	for _, s := range l.obsolete {
+		bytes += s.size
+	}
 	for _, s := range l.segments {
 		bytes += s.size + s.unused
 	}

@@ -16,10 +16,15 @@ import (
 func (d Dir) Remove(name string) error {
 	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY, 0)
 	if err != nil {
-		return err
+		return refused(err)
+	}
+	err = os.Remove(f.Name())
+	if err != nil {
+		return errors.Join(refused(err), f.Close())
 	}
 	// Without the sync, a crash could bring the file back after it has lost its end.
-	if err := errors.Join(os.Remove(f.Name()), disk.SyncDir(string(d))); err != nil {
+	err = disk.SyncDir(string(d))
+	if err != nil {
 		return errors.Join(err, f.Close())
 	}
 	go shrink(f)

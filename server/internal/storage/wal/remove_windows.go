@@ -10,7 +10,7 @@ import (
 // Remove implements FS. Windows can't remove an open file, so its blocks are freed at once.
 func (d Dir) Remove(name string) error {
 	if err := os.Remove(filepath.Join(string(d), name)); err != nil {
-		return err
+		return refused(err)
 	}
 	return disk.SyncDir(string(d))
 }

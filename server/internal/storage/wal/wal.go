@@ -17,6 +17,7 @@
 //   - read.go: reads them, and judges damage
 //   - mark.go: notices a lost end
 //   - ahead.go: writes space ahead, which makes syncs cheap
+//   - obsolete.go: removes the segments that are no longer needed
 //   - dir.go, remove_unix.go, remove_windows.go: files on a disk
 package wal
 
@@ -55,6 +56,7 @@ type FS interface {
 	WriteAt(name string, data []byte, offset int64) error
 	// SyncFile makes what WriteAt has written durable, and the file itself.
 	SyncFile(name string) error
+	// Remove returns ErrRefused if the file stays as it was.
 	Remove(name string) error
 	// Sync makes the creation of files durable.
 	Sync() error
@@ -92,6 +94,9 @@ type Log struct {
 
 	truncated int
 	lastBatch []byte // as it was read, with its header
+
+	obsolete []*segment // before segments, and still on the disk
+	refusal  error      // of the removal of the first of them
 
 	mark position
 	lost bool
@@ -191,20 +196,6 @@ func (l *Log) beginSegment() error {
 	}
 	l.file, l.size, l.segments = file, 0, append(l.segments, next)
 	return l.fs.Sync()
-}
-
-func (l *Log) removeUpTo(index uint64) error {
-	for len(l.segments) > 1 && l.segments[0].high <= index {
-		if err := l.fs.Remove(l.segments[0].name()); err != nil {
-			return err
-		}
-		l.segments = l.segments[1:]
-		// A later file must not be gone while an earlier one is still there.
-		if err := l.fs.Sync(); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Close closes the file, and syncs the mark.

@@ -21,6 +21,8 @@ type Disk struct {
 	Fail func() error
 	// Forget turns every sync into one that does nothing.
 	Forget bool
+	// Pinned is the name of a file whose removal is refused.
+	Pinned string
 }
 
 type file struct {
@@ -160,6 +162,9 @@ func (d *Disk) Size(name string) (int64, error) {
 
 // Remove implements wal.FS.
 func (d *Disk) Remove(name string) error {
+	if name == d.Pinned {
+		return wal.ErrRefused
+	}
 	delete(d.files, name)
 	return d.fail()
 }
