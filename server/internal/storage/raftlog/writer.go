@@ -2,10 +2,12 @@ package raftlog
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"log/slog"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/histogram"
@@ -45,6 +47,9 @@ type Writer struct {
 	took   histogram.Shared
 	space  spaceWatch
 	repair repair
+
+	markChanged   atomic.Bool // since its last sync
+	refusalLogged bool
 }
 
 // NewWriter returns the writer of the log, which does nothing before Run.
@@ -116,6 +121,7 @@ func (w *Writer) write(write func() error) error {
 	if err != nil {
 		return err
 	}
+	w.markChanged.Store(true)
 	w.took.Observe(time.Since(began))
 	runtime.Gosched() // so that the next write has the requests that have arrived already
 	w.observer.Written()
@@ -125,9 +131,9 @@ func (w *Writer) write(write func() error) error {
 	return nil
 }
 
-// check notices lost files, and measures the free space.
+// check removes obsolete files, notices lost files, and measures the free space.
 func (w *Writer) check() error {
-	err := w.files.closeMark()
+	err := errors.Join(w.files.closeMark(), w.removeObsolete())
 	if err != nil {
 		return err
 	}
@@ -141,6 +147,18 @@ func (w *Writer) check() error {
 	return err
 }
 
+// removeObsolete repeats a removal that was refused. It logs a refusal that repeats, but only once.
+func (w *Writer) removeObsolete() error {
+	err := w.wal.RemoveObsolete()
+	refusal := w.wal.Refusal()
+	if refusal != nil && !w.refusalLogged {
+		w.logger.Warn("an old file of the log can't be removed", slog.Any("error", refusal),
+			slog.String("hint", "the node tries again every second; keep virus scanners and backup programs away from the state directory"))
+	}
+	w.refusalLogged = refusal != nil
+	return err
+}
+
 // syncMark bounds how far the mark is behind after a loss of power. Beside the writes it does not delay them.
 func (w *Writer) syncMark(quit <-chan struct{}) {
 	tick := time.NewTicker(checkEvery)
@@ -148,6 +166,10 @@ func (w *Writer) syncMark(quit <-chan struct{}) {
 	for {
 		select {
 		case <-tick.C:
+			changed := w.markChanged.Swap(false)
+			if !changed {
+				continue // on macOS, even the sync of an unchanged file flushes the whole drive
+			}
 			_ = syncFile(filepath.Join(w.files.stateDir, wal.MarkName)) // an older mark is true too, and writes notice a failing disk
 		case <-quit:
 			return
