@@ -34,11 +34,12 @@ type flags struct {
 	Warmup   time.Duration `help:"How long to load before measuring (1s)."`
 	JSON     string        `type:"path" placeholder:"FILE" help:"Also write the figures as JSON."`
 
-	Stiled string `default:"bin/stiled" placeholder:"FILE" help:"The node (${default})."`
-	Redis  string `default:"redis-server" placeholder:"FILE" help:"Redis, for the popular lock libraries of --peers (${default})."`
-	Valkey string `default:"valkey-server" placeholder:"FILE" help:"Valkey 9 or later; empty to leave it out (${default})."`
-	Etcd   string `default:"etcd" placeholder:"FILE" help:"etcd; empty to leave it out (${default})."`
-	Echo   string `hidden:"" help:"Be the echo server at this address."`
+	Stiled   string `default:"bin/stiled" placeholder:"FILE" help:"The node (${default})."`
+	Redis    string `default:"redis-server" placeholder:"FILE" help:"Redis, for the popular lock libraries of --peers (${default})."`
+	Valkey   string `default:"valkey-server" placeholder:"FILE" help:"Valkey 9 or later; empty to leave it out (${default})."`
+	Etcd     string `default:"etcd" placeholder:"FILE" help:"etcd; empty to leave it out (${default})."`
+	Baseline string `type:"existingfile" placeholder:"FILE" help:"Another stiled to compare with in each round: in async mode, or with --peers in the workloads sync and slow-disk."`
+	Echo     string `hidden:"" help:"Be the echo server at this address."`
 
 	Peers     bool          `group:"Peers" help:"Measure the workloads of the second list. Each turn has 100ms of warm-up, and lasts 800ms."`
 	RoundTrip time.Duration `group:"Peers" default:"600us" help:"Round trip of the relay in front of far servers (${default})."`
@@ -52,7 +53,7 @@ type flags struct {
 	Rust      string        `group:"Peers" default:"client/rust/target/release/speed" placeholder:"FILE" help:"Rust's speed program (${default})."`
 	Parts     bool          `group:"Peers" help:"With --peers: also measure the third list, and so the whole page. Its workloads can be named without this flag."`
 	Stile     string        `group:"Peers" default:"bin/stile" placeholder:"FILE" help:"The command-line program (${default})."`
-	Baseline  string        `group:"Peers" type:"existingfile" placeholder:"FILE" help:"Another stiled, which slow-disk compares with in each round."`
+	Profiles  string        `group:"Peers" type:"existingdir" placeholder:"DIR" help:"Write CPU profiles of the nodes of the workload sync here. They are taken in turns of their own."`
 	Speed     bool          `hidden:"" help:"Be Go's speed program."`
 	Hold      []string      `hidden:"" help:"Hold a lock: LIBRARY,ADDRESS,KEY."`
 }
@@ -89,7 +90,7 @@ func main() {
 }
 
 func (f *flags) compare(ctx context.Context) error {
-	env := workload.Env{Size: workload.Full, Redis: f.Redis, Valkey: f.Valkey, Etcd: f.Etcd, Progress: os.Stderr}
+	env := workload.Env{Size: workload.Full, Redis: f.Redis, Valkey: f.Valkey, Etcd: f.Etcd, Baseline: f.Baseline, Progress: os.Stderr}
 	list := workload.All
 	switch {
 	case f.Peers && f.Smoke:
@@ -98,10 +99,13 @@ func (f *flags) compare(ctx context.Context) error {
 		list, env.Size = workload.Peers, workload.Turns
 	case len(f.Page) > 0 || f.PageOnly || f.Results != "":
 		return errors.New("--page, --page-only and --results need --peers")
-	case f.Parts || f.Baseline != "":
-		return errors.New("--parts and --baseline need --peers")
+	case f.Parts || f.Profiles != "":
+		return errors.New("--parts and --profiles need --peers")
 	case f.Smoke:
 		env.Size, env.Valkey, env.Etcd, f.Rounds = workload.Smoke, "", "", 1
+	}
+	if !f.Peers && f.Baseline != "" {
+		list = []workload.Workload{workload.AgainstBaseline}
 	}
 	if f.Peers && (f.Parts || len(f.Workload) > 0) {
 		list = slices.Concat(workload.Peers, workload.Parts)

@@ -34,7 +34,7 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 	env.Python = f.Python
 	env.Rust = f.Rust
 	env.RoundTrip = f.RoundTrip
-	env.Stile, env.Baseline = f.Stile, f.Baseline
+	env.Stile, env.Profiles = f.Stile, f.Profiles
 	if f.PageOnly {
 		if len(f.Page) == 0 {
 			return errors.New("--page-only needs --page")

@@ -34,11 +34,13 @@ func Dial(ctx context.Context, library, addrs string) (Client, error) {
 	case "stile-exit":
 		return stile(ctx, addrs, client.FreeAfterExit(0))
 	case "valkey":
-		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}})
+		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}}, 0)
+	case "valkey-wait":
+		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}}, 2)
 	case "sentinel":
 		return valkeyLock(ctx, valkey.ClientOption{
 			InitAddress: strings.Split(addrs, ","), Sentinel: valkey.SentinelOption{MasterSet: SentinelMaster},
-		})
+		}, 0)
 	case "postgres":
 		return func() (Block, error) { return postgres(ctx, addrs) }, nil
 	case "etcd":

@@ -3,14 +3,15 @@ package speed
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"time"
 
 	"github.com/valkey-io/valkey-go"
 )
 
 // valkeyLock is the fastest correct lock on Valkey 9: SET with NX and PX, and DELIFEQ. valkey-go
-// pipelines the commands of concurrent callers by itself.
-func valkeyLock(ctx context.Context, options valkey.ClientOption) (Client, error) {
+// pipelines the commands of concurrent callers by itself. A grant waits until so many replicas have it.
+func valkeyLock(ctx context.Context, options valkey.ClientOption, replicas int64) (Client, error) {
 	c, err := valkey.NewClient(options)
 	if err != nil {
 		return nil, err
@@ -23,7 +24,7 @@ func valkeyLock(ctx context.Context, options valkey.ClientOption) (Client, error
 			ctx = context.WithoutCancel(ctx)
 		}
 		value := rand.Text()
-		err := acquireOnValkey(ctx, c, keys[0], value)
+		err := acquireOnValkey(ctx, c, keys[0], value, replicas)
 		if err != nil {
 			return err
 		}
@@ -38,12 +39,31 @@ func valkeyLock(ctx context.Context, options valkey.ClientOption) (Client, error
 }
 
 // acquireOnValkey tries a held key again after 1 ms, because Valkey has no queue.
-func acquireOnValkey(ctx context.Context, c valkey.Client, key, value string) error {
+func acquireOnValkey(ctx context.Context, c valkey.Client, key, value string, replicas int64) error {
 	for {
-		err := c.Do(ctx, c.B().Set().Key(key).Value(value).Nx().Px(lease).Build()).Error()
+		err := setOnValkey(ctx, c, key, value, replicas)
 		if !valkey.IsValkeyNil(err) {
 			return err
 		}
 		time.Sleep(time.Millisecond)
 	}
+}
+
+// setOnValkey sends WAIT in the same write as SET, which saves a round trip. WAIT blocks its connection, and covers
+// only that connection's writes, so valkey-go sends both on a connection that no other caller uses meanwhile.
+func setOnValkey(ctx context.Context, c valkey.Client, key, value string, replicas int64) error {
+	set := c.B().Set().Key(key).Value(value).Nx().Px(lease).Build()
+	if replicas == 0 {
+		return c.Do(ctx, set).Error()
+	}
+	answers := c.DoMulti(ctx, set, c.B().Wait().Numreplicas(replicas).Timeout(lease.Milliseconds()).Build())
+	err := answers[0].Error()
+	if err != nil {
+		return err
+	}
+	acknowledged, err := answers[1].AsInt64()
+	if err == nil && acknowledged < replicas {
+		return fmt.Errorf("only %d of %d replicas have acknowledged the grant", acknowledged, replicas)
+	}
+	return err
 }

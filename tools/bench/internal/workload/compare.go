@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strings"
 )
 
 const relayFigure = "round trip of the relay, ms"
@@ -145,8 +146,9 @@ func (r *round) turn(c comparison, in situation, s side) (result turnResult, err
 
 func (r *round) noteVersionsOf(s side, p *program) {
 	postgres, _ := r.postgresProgram() // if this side needs it, it has started
-	if program, ok := map[string]string{"Redis": r.Redis, "Valkey": r.Valkey, "etcd": r.Etcd, "PostgreSQL": postgres}[s.servers]; ok {
-		r.noteVersion(s.servers, program)
+	product, _, _ := strings.Cut(s.servers, " ")
+	if program, ok := map[string]string{"Redis": r.Redis, "Valkey": r.Valkey, "etcd": r.Etcd, "PostgreSQL": postgres}[product]; ok {
+		r.noteVersion(product, program)
 	}
 	r.table.Versions = union(r.table.Versions, p.versions)
 }

@@ -24,9 +24,9 @@ func failover(r *round) {
 		name, library string
 		server        server
 	}{
-		{stileAlone, "stile", r.stile(3)},
+		{threeOnDisk.name, "stile", r.stile(3)},
 		{stileQuorum, "stile", r.stile(3, "--replication", "quorum")},
-		{viaValkey.name, "sentinel", r.sentinel()},
+		{valkeyWithReplicas.name, "sentinel", r.sentinel()},
 		{viaEtcd.name, "etcd", r.etcd(3)},
 	} {
 		r.step(system.name, func() error {

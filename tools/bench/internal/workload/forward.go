@@ -6,7 +6,7 @@ import (
 	"github.com/stile-lock/stile/tools/internal/load"
 )
 
-// extraHop compares the active node's own port with a standby's --listen-forward, in the default mode.
+// extraHop compares the active node's own port with a standby's --listen-forward, in async mode.
 func extraHop(r *round) {
 	addr, err := ports.Addr("127.0.0.1")
 	if err != nil {
@@ -14,7 +14,7 @@ func extraHop(r *round) {
 		return
 	}
 	defer ports.Free(addr)
-	usual := r.stile(3)
+	usual := r.async(3)
 	nodes := usual
 	nodes.args = func(c *rig.Cluster, n *rig.Node) []string {
 		if n.ID != 2 {

@@ -4,7 +4,7 @@ import "github.com/stile-lock/stile/tools/internal/load"
 
 // latencyOfModes measures the Go client in an open loop, against three nodes in each mode.
 func latencyOfModes(r *round) {
-	modes := []string{"async", "quorum"}
+	modes := []string{"sync", "async", "quorum"}
 	paced := r.pacedPlan()
 	var samples []*sample
 	for _, mode := range modes {

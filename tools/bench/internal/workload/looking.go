@@ -28,7 +28,7 @@ func locksColumn(locks int) string { return rounded(float64(locks)) + " locks" }
 func looking(r *round) {
 	for _, locks := range []int{r.held, 10 * r.held} {
 		column := locksColumn(locks)
-		r.queue(column, r.holding(locks, 1), func(t *trial) error {
+		r.queue(column, r.holding(locks, 1, "--replication", "async"), func(t *trial) error {
 			err := t.fill(nonces, locks, forever)
 			if err != nil {
 				return err

@@ -40,18 +40,18 @@ func memoryOfEach(r *round) {
 		return
 	}
 	defer ports.Free(httpAddr)
-	keys := r.queue("held keys", r.stile(1), func(t *trial) error {
+	keys := r.queue("held keys", r.async(1), func(t *trial) error {
 		return t.memoryPer(r.held, func() error { return t.fill(nonces, r.held, forever) })
 	})
 	valkey := r.queue("keys of Valkey", r.valkey(), func(t *trial) error {
 		return t.memoryPer(r.held, func() error { return t.fillValkey(r.held) })
 	})
-	waiters := r.queue("waiters", r.stile(1), func(t *trial) error { return t.memoryPerWaiter(nonces, r.waiters) })
-	overHTTP := r.queue("waiters over HTTP", r.stile(1, "--http", httpAddr), func(t *trial) error {
+	waiters := r.queue("waiters", r.async(1), func(t *trial) error { return t.memoryPerWaiter(nonces, r.waiters) })
+	overHTTP := r.queue("waiters over HTTP", r.async(1, "--http", httpAddr), func(t *trial) error {
 		count := r.idle / 5
 		return t.memoryPer(count, func() error { return t.waitOverHTTP(httpAddr, count) })
 	})
-	idle := r.queue("idle connections", r.stile(1), func(t *trial) error {
+	idle := r.queue("idle connections", r.async(1), func(t *trial) error {
 		return t.memoryPer(r.idle, func() error { return t.openIdle(nonces, r.idle) })
 	})
 	r.run()

@@ -21,7 +21,7 @@ var failures = []struct {
 // outages has the failures other than a crash, which the workload failover measures.
 func outages(r *round) {
 	for _, f := range failures {
-		for _, mode := range []string{"async", "quorum"} {
+		for _, mode := range []string{"sync", "quorum"} {
 			nodes := r.stile(3, "--replication", mode)
 			nodes.relays = f.Relays
 			// The pause is random, so that it has nothing to do with the heartbeats.

@@ -89,39 +89,40 @@ func (p *page) systems() (table, svg string) {
 		"contended key, network (pairs/s)", "longest wait for the contended key", "failover time")
 	var rows []chart.Row
 	for _, group := range []struct {
-		heading, mode string
+		heading   string
+		failsOver bool
 		comparison
-	}{{"In memory", "async", goAlone}, {"Three nodes, on disk", "quorum", goQuorum}} {
+	}{
+		{"Default mode: one node, on disk", false, goAlone},
+		{"Default mode: three nodes, on disk", true, goThree},
+		{"Quorum mode (Raft): three nodes, on disk", true, goQuorum},
+		{"Async mode: one node, in memory", false, goAsync},
+	} {
 		for i, s := range append([]side{group.stile, group.stile.fast()}, group.rivals...) {
-			row := chart.Row{Name: s.name, Colour: chart.Grey}
+			product, _, _ := strings.Cut(strings.ReplaceAll(s.name, ",", ""), " ") // the heading says the rest
+			row := chart.Row{Name: product, Colour: chart.Grey}
 			cells := []string{s.name, p.figure(group.rate(near), s.name).shown()}
 			add := func(name string) {
 				figure := p.figure(name, s.name)
 				row.Cells = append(row.Cells, chart.Cell{Value: figure.average(), Label: figure.shownAverage()})
 				cells = append(cells, figure.shown())
 			}
-			addText := func(text string) {
-				row.Cells = append(row.Cells, chart.Cell{Value: math.NaN(), Label: text})
-				cells = append(cells, text)
-			}
 			add(group.rate(far))
 			add(group.rate(many))
 			add(group.rate(hotFar))
 			add(group.worst(hotFar))
-			switch {
-			case i == 0:
-				row.Heading = group.heading
-				row.Name = "Stile, " + group.mode + " mode"
-				row.Colour = chart.Blue
+			if group.failsOver && i != 1 {
 				add(failoverTime)
-			case i == 1:
+			} else {
+				row.Cells = append(row.Cells, chart.Cell{Value: math.NaN()})
+				cells = append(cells, "")
+			}
+			switch i {
+			case 0:
+				row.Heading, row.Colour = group.heading, chart.Blue
+			case 1:
 				row.Name, row.Colour = "with fast release", chart.Teal
 				cells[0] = group.stile.name + ", " + row.Name // too long for the chart
-				addText("")
-			case s == viaPostgres:
-				addText("no failover")
-			default:
-				add(failoverTime)
 			}
 			rows = append(rows, row)
 			table += tableRow(cells...)
@@ -141,10 +142,10 @@ var listed = []struct {
 	comparison
 	rival side
 }{
-	{goAlone, viaValkey}, {pythonThreads, viaValkey}, {pythonTasks, viaValkey}, {typescript, viaValkey}, {java, viaValkey},
-	{rustTasks, viaValkey}, {rustThreads, viaValkey},
+	{goAlone, valkeyOnDisk}, {pythonThreads, valkeyOnDisk}, {pythonTasks, valkeyOnDisk}, {typescript, valkeyOnDisk},
+	{java, valkeyOnDisk}, {rustTasks, valkeyOnDisk}, {rustThreads, valkeyOnDisk},
 	{pythonThreads, redisPyLock}, {pythonTasks, redisPyLock}, {java, redissonLock},
-	{pythonHot, viaPostgres}, {goQuorum, viaEtcd}, {goKeys, goKeys.rivals[0]},
+	{goThree, valkeyWithReplicas}, {goQuorum, viaEtcd}, {goAsync, viaValkey}, {pythonHot, viaPostgres}, {goKeys, goKeys.rivals[0]},
 }
 
 // ratios returns the listed ratios, in a table for each way to release.

@@ -11,11 +11,14 @@ import (
 // Parts lists the workloads for those figures of the performance page that [Peers] don't measure.
 // Each has a block of the page: a table with a row for each figure, and a column for each variant.
 var Parts = []Workload{
-	part("latency", "latency of the Go client at a fixed rate, in async and quorum mode", 10, latencyOfModes),
+	part("sync", "the Go client on one and on three default nodes, beside Valkey on disk", 10, besideValkeyOnDisk),
+	part("ways", "one default node through HTTP and stile lock, and with a contended key, beside async mode", 3, waysToLock),
+	part("sync-million", "one default node with a million locks: throughput, the longest wait, and a restart", 1, millionInSync),
+	part("latency", "latency of the Go client at a fixed rate, in each mode", 10, latencyOfModes),
 	part("outages", "a client's time without a lock when the active node is stopped, cut off or paused", 5, outages),
 	part("holders", "the time until the next waiter has the lock of a holder that fails, beside PostgreSQL and etcd", 3, failingHolders),
 	part("slow-disk", "quorum mode and etcd on ext4 with 1 ms per write; needs root", 5, onSlowDisk),
-	part("node", "throughput and CPU time of one node, beside Valkey and an echo server", 5, oneNode),
+	part("node", "throughput and CPU time of one node in async mode, beside Valkey and an echo server", 5, oneNode),
 	part("history", "the same with and without the history", 5, costOfHistory),
 	part("quorum", "throughput and latency of quorum mode, beside sync mode", 3, besideSync),
 	part("forward", "the extra hop through a standby's --listen-forward", 5, extraHop),
@@ -48,7 +51,7 @@ func (r *round) cell(row, column string, value float64) {
 }
 
 // offPage are the figures that are printed, but not written into a block.
-var offPage = []string{busyFigure, baselineRate, againstBaseline, cpuAgainstValkey, plainAgainstValkey, plainCPUAgainstValkey}
+var offPage = []string{busyFigure, baselineRate, againstBaseline, syncAgainstBaseline, cpuAgainstValkey, plainAgainstValkey, plainCPUAgainstValkey}
 
 // ErrNoMarks says that a page has no place for a block.
 var ErrNoMarks = errors.New("lacks the marks")

@@ -115,7 +115,7 @@ func allFigures() *Table {
 			r.report(c.ratio(in.situation, c.rival), withOption, float64(in.callers+1), Aim{})
 		}
 	}
-	for i, name := range []string{stileAlone, stileQuorum, "Valkey", "etcd"} {
+	for i, name := range []string{threeOnDisk.name, stileQuorum, valkeyWithReplicas.name, "etcd"} {
 		r.report(failoverTime, way{name: name}, float64(10*(i+1)), Aim{})
 	}
 	return r.table
@@ -173,13 +173,15 @@ func TestWritePage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"](performance.svg)",
-		"| Valkey | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | no failover |\n",
+		"---|\n| Stile | 1,010 | 1,010 | 1,640 | 1,080 | 1.0 ms |  |\n",
+		"| Valkey, three nodes | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n",
+		"| Valkey in memory | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms |  |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms |  |\n",
 		"| Stile, quorum mode, with fast release | 2,010 |",
 		"| Java | Valkey | 1.0 | 1.0 | 64 |\n",
 		"| Java | Redisson's RLock | 1.0 | 1.0 | 64 |\n",
-		"| Python, contended key | PostgreSQL | 8.0 | 8.0 |  |\n",
+		"| Python, async mode, contended key | PostgreSQL | 8.0 | 8.0 |  |\n",
 		"| client, with fast release | compared with | loopback | network | 64 callers, loopback |\n|---|---|---|---|---|\n| Go | Valkey | 2.0 | 2.0 | 65 |\n",
-		"| Python, contended key | PostgreSQL | 9.0 | 9.0 |  |\n",
+		"| Python, async mode, contended key | PostgreSQL | 9.0 | 9.0 |  |\n",
 		"Measured on a machine, with a simulated network round trip of 0.61 to 0.61 ms.\nValkey 9.\n**These figures don't count: the machine was busy.**\n<!-- end -->",
 		manual[strings.LastIndex(manual, "<!-- end -->"):],
 	} {
@@ -195,8 +197,8 @@ func TestWritePage(t *testing.T) {
 	if err := xml.Unmarshal([]byte(read(filepath.Join(dir, "performance.svg"))), &svg); err != nil {
 		t.Fatal(err)
 	}
-	// The background, then five bars a row, but none for three failovers. The first is 1010/4010 of 78.
-	if len(svg.Bars) != 1+7*5-3 || svg.Bars[1].Width != "19.6" {
+	// The background, then four bars a row, and four failovers. The first is 1010/4010 of 78.
+	if len(svg.Bars) != 1+13*4+4 || svg.Bars[1].Width != "19.6" {
 		t.Errorf("%+v", svg.Bars)
 	}
 }

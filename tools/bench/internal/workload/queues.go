@@ -15,8 +15,8 @@ func handOver(r *round) {
 	for _, w := range ways {
 		p := r.plan(w, 64, 1)
 		p.Contended, p.HotKeys = 1, 1
-		stile := r.load(w.of("release to next grant"), r.stile(1), w.raw(), p)
-		quiet := r.queue(w.of("the same without other requests"), r.stile(1), func(t *trial) error { return t.herd(w, r.releases+batch, r.releases) })
+		stile := r.load(w.of("release to next grant"), r.async(1), w.raw(), p)
+		quiet := r.queue(w.of("the same without other requests"), r.async(1), func(t *trial) error { return t.herd(w, r.releases+batch, r.releases) })
 		r.run()
 		r.report("median time from release to next grant, against a round trip of the echo server", w, stile.p50/echo.p50, atMost(1.25))
 		r.report("the same without other requests", w, quiet.p50/echo.p50, Aim{})
@@ -25,7 +25,7 @@ func handOver(r *round) {
 
 func herd(r *round) {
 	for _, w := range ways {
-		s := r.queue(w.of("release to next grant"), r.stile(1), func(t *trial) error { return t.herd(w, r.herd, r.releases) })
+		s := r.queue(w.of("release to next grant"), r.async(1), func(t *trial) error { return t.herd(w, r.herd, r.releases) })
 		r.run()
 		of := fmt.Sprintf("%d waiters: ", r.herd)
 		r.report(of+"waiters woken by a release", w, s.each, atMost(1))

@@ -7,8 +7,8 @@ import (
 	"github.com/stile-lock/stile/tools/internal/load"
 )
 
-// quorum compares three nodes of Stile and of etcd, which both sync every change to their
-// disks, and three nodes in sync mode, which don't.
+// quorum compares three nodes of Stile and of etcd, which both flush every change to a
+// majority of their disks, and three nodes in sync mode, which wait for one disk.
 func quorum(r *round) {
 	compare := func(depth int, aim Aim) {
 		at, p := fmt.Sprintf("depth %d: ", depth), r.plan(nonces, 64, depth)

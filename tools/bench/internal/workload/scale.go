@@ -11,9 +11,9 @@ func leases(r *round) {
 	for _, w := range ways {
 		p := r.plan(w, 64, 1)
 		p.Rate = r.rate
-		empty := r.loadFilled("empty table", r.stile(1), 0, w, p)
-		full := r.loadFilled("full table", r.stile(1), r.held, w, p)
-		expiring := r.queue(w.of("leases expire"), r.stile(1), func(t *trial) error { return r.expire(t, w) })
+		empty := r.loadFilled("empty table", r.async(1), 0, w, p)
+		full := r.loadFilled("full table", r.async(1), r.held, w, p)
+		expiring := r.queue(w.of("leases expire"), r.async(1), func(t *trial) error { return r.expire(t, w) })
 		r.run()
 		r.report(fmt.Sprintf("p99 while %d leases expire within %v, ms", r.held, r.within), w, expiring.p99/1e3, atMost(10))
 		r.report(fmt.Sprintf("p99 with %d held leases, against none", r.held), w, full.p99/empty.p99, atMost(1.1))
@@ -39,17 +39,17 @@ func (r *round) expire(t *trial, w way) error {
 func connections(r *round) {
 	for _, w := range ways {
 		p := r.plan(w, 100, 1)
-		alone := r.load(w.of("no idle connections"), r.stile(1), w.raw(), p)
-		idle := r.queue(w.of("idle connections"), r.stile(1), func(t *trial) error {
+		alone := r.load(w.of("no idle connections"), r.async(1), w.raw(), p)
+		idle := r.queue(w.of("idle connections"), r.async(1), func(t *trial) error {
 			if err := t.memoryPer(r.idle, func() error { return t.openIdle(w, r.idle) }); err != nil {
 				return err
 			}
 			return t.load(w.raw(), p)
 		})
-		keys := r.queue(w.of("held keys"), r.stile(1), func(t *trial) error {
+		keys := r.queue(w.of("held keys"), r.async(1), func(t *trial) error {
 			return t.memoryPer(r.held, func() error { return t.fill(w, r.held, forever) })
 		})
-		waiters := r.queue(w.of("waiters"), r.stile(1), func(t *trial) error { return t.memoryPerWaiter(w, r.waiters) })
+		waiters := r.queue(w.of("waiters"), r.async(1), func(t *trial) error { return t.memoryPerWaiter(w, r.waiters) })
 		r.run()
 		r.report(fmt.Sprintf("bytes per idle connection, of %d", r.idle), w, idle.each, atMost(12<<10))
 		r.report(fmt.Sprintf("bytes per held key of 24 bytes, of %d", r.held), w, keys.each, atMost(200))

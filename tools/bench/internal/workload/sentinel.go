@@ -14,7 +14,7 @@ import (
 	"github.com/stile-lock/stile/tools/bench/internal/speed"
 )
 
-// sentinel is Valkey as node 1, two replicas, and three sentinels. These wait 1 s for the master,
+// sentinel is Valkey as node 1 and two replicas, all on disk, and three sentinels. These wait 1 s for the master,
 // as long as Stile and etcd wait by default; their own default is 30 s.
 func (r *round) sentinel() server {
 	config := func(n *rig.Node) string { return filepath.Join(n.StateDir(), "valkey.conf") }
@@ -53,7 +53,7 @@ sentinel known-replica %[2]s %[4]s
 sentinel known-replica %[2]s %[5]s
 `, host, speed.SentinelMaster, at(1), at(2), at(3))
 	}
-	text += fmt.Sprintf("save \"\"\nrepl-diskless-sync-delay 0\nreplica-announce-ip %s\n", host)
+	text += fmt.Sprintf("save \"\"\nappendonly yes\nappendfsync always\nrepl-diskless-sync-delay 0\nreplica-announce-ip %s\n", host)
 	if n.ID > 1 {
 		text += "replicaof " + at(1) + "\n"
 	}

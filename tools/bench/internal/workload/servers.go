@@ -107,7 +107,7 @@ func activeOfStile(_ context.Context, c *rig.Cluster) *rig.Node {
 	return nil
 }
 
-// stile is a single node, or a cluster.
+// stile is a single node, or a cluster. Without flags it is in the default mode, sync.
 func (r *round) stile(nodes int, flags ...string) server {
 	return server{program: r.Stiled, nodes: nodes, stile: true, active: activeOfStile, args: func(c *rig.Cluster, n *rig.Node) []string {
 		args := []string{"--listen", n.Listen, "--admin", n.Admin, "--state-dir", n.StateDir(), "--max-connections", "30000"}
@@ -121,10 +121,14 @@ func (r *round) stile(nodes int, flags ...string) server {
 	}}
 }
 
+func (r *round) async(nodes int, flags ...string) server {
+	return r.stile(nodes, append([]string{"--replication", "async"}, flags...)...)
+}
+
 func (r *round) redis() server  { return keyValueServer(r.Redis) }
 func (r *round) valkey() server { return keyValueServer(r.Valkey) }
 
-// keyValueServer is Redis or Valkey. It writes nothing to the disk, like Stile.
+// keyValueServer is Redis or Valkey. It writes nothing to the disk, like Stile in async mode.
 func keyValueServer(program string) server {
 	return server{program: program, nodes: 1, foreign: true, args: func(_ *rig.Cluster, n *rig.Node) []string {
 		host, port, _ := net.SplitHostPort(n.Listen)

@@ -20,9 +20,9 @@ func oneNode(r *round) {
 		column := fmt.Sprint("depth ", depth)
 		p := r.plan(nonces, 64, depth)
 		echo := r.load(column+": echo", r.echo(), raw(load.Echo{}), p)
-		stile := r.load(column+": Stile", r.stile(1), nonces.raw(), p)
+		stile := r.load(column+": Stile", r.async(1), nonces.raw(), p)
 		valkey := r.load(column+": Valkey", r.valkey(), raw(load.Valkey{}), p)
-		withoutNonces := r.load(column+": Stile without nonces", r.stile(1), plain.raw(), r.plan(plain, 64, depth))
+		withoutNonces := r.load(column+": Stile without nonces", r.async(1), plain.raw(), r.plan(plain, 64, depth))
 		r.run()
 		r.cell("pairs/s", column, stile.rate)
 		r.cell("throughput relative to Valkey", column, stile.rate/valkey.rate)
@@ -38,8 +38,8 @@ func oneNode(r *round) {
 func costOfHistory(r *round) {
 	const on, off = "with the history", "with `--history off`"
 	p := r.plan(nonces, 64, 64)
-	with := r.load(on, r.stile(1), nonces.raw(), p)
-	without := r.load(off, r.stile(1, "--history", "off"), nonces.raw(), p)
+	with := r.load(on, r.async(1), nonces.raw(), p)
+	without := r.load(off, r.async(1, "--history", "off"), nonces.raw(), p)
 	r.run()
 	for _, column := range []struct {
 		name string
@@ -52,7 +52,7 @@ func costOfHistory(r *round) {
 }
 
 func besideSync(r *round) {
-	modes := []string{"quorum", "sync"}
+	modes := []string{"sync", "quorum"}
 	compare := func(row string, p load.Plan, figure func(*sample) float64) {
 		var samples []*sample
 		for _, mode := range modes {

@@ -15,7 +15,7 @@ func (r *round) rival(name string, s server, d driver, depth int) map[way]*sampl
 
 func uncontended(r *round) {
 	etcd := r.rival("etcd", r.etcd(1), throughEtcd, 1)
-	client := r.load("Go client", r.stile(1), throughClient, r.plan(nonces, 64, 1))
+	client := r.load("Go client", r.async(1), throughClient, r.plan(nonces, 64, 1))
 	stile := r.atDepth(1, atLeast(0.93), atLeast(1), atMost(25.6))
 	const toEtcd = "64 workers: throughput against etcd's Mutex"
 	for _, w := range ways {
@@ -35,7 +35,7 @@ func (r *round) atDepth(depth int, toEcho, toValkey, cpu Aim) (stile map[way]*sa
 	echo := r.load(at+"echo", r.echo(), raw(load.Echo{}), r.plan(plain, 64, depth))
 	stile = map[way]*sample{}
 	for _, w := range ways {
-		stile[w] = r.load(at+w.name, r.stile(1), w.raw(), r.plan(w, 64, depth))
+		stile[w] = r.load(at+w.name, r.async(1), w.raw(), r.plan(w, 64, depth))
 	}
 	valkey := r.rival(at+"Valkey", r.valkey(), raw(load.Valkey{}), depth)
 	r.run()
@@ -52,10 +52,10 @@ func (r *round) atDepth(depth int, toEcho, toValkey, cpu Aim) (stile map[way]*sa
 
 // goClient has 64 concurrent pairs in every load. The client sends them over 2 connections.
 func goClient(r *round) {
-	client := r.rival("Go client", r.stile(1), throughClient, 1)
+	client := r.rival("Go client", r.async(1), throughClient, 1)
 	for _, w := range []way{nonces, cancelled, plain} {
-		two := r.load(w.of("2 connections"), r.stile(1), w.raw(), r.plan(w, 2, 32))
-		many := r.load(w.of("64 connections"), r.stile(1), w.raw(), r.plan(w, 64, 1))
+		two := r.load(w.of("2 connections"), r.async(1), w.raw(), r.plan(w, 2, 32))
+		many := r.load(w.of("64 connections"), r.async(1), w.raw(), r.plan(w, 64, 1))
 		r.run()
 		r.report("64 goroutines: throughput against the raw driver on 2 connections", w, client[w].rate/two.rate, atLeast(0.6))
 		r.report("64 goroutines: throughput against the raw driver on 64 connections", w, client[w].rate/many.rate, atLeast(0.8))
@@ -68,7 +68,7 @@ func growth(r *round) {
 		with := func(keys int) *sample {
 			p := r.plan(w, 8, 64)
 			p.Keys = keys
-			return r.queue(w.of(fmt.Sprint(keys, " keys")), r.stile(1), func(t *trial) error {
+			return r.queue(w.of(fmt.Sprint(keys, " keys")), r.async(1), func(t *trial) error {
 				if err := t.fill(plain, keys, forever); err != nil {
 					return err
 				}
@@ -86,10 +86,10 @@ func growth(r *round) {
 func standbys(r *round) {
 	for _, w := range ways {
 		p := r.plan(w, 64, 64)
-		alone := r.load(w.of("single node"), r.stile(1), w.raw(), p)
-		one := r.load(w.of("one async standby"), r.stile(2), w.raw(), p)
-		two := r.load(w.of("two async standbys"), r.stile(3), w.raw(), p)
-		sync := r.load(w.of("one sync standby"), r.stile(2, "--replication", "sync"), w.raw(), p)
+		alone := r.load(w.of("single node"), r.async(1), w.raw(), p)
+		one := r.load(w.of("one async standby"), r.async(2), w.raw(), p)
+		two := r.load(w.of("two async standbys"), r.async(3), w.raw(), p)
+		sync := r.load(w.of("one sync standby"), r.stile(2), w.raw(), p)
 		r.run()
 		const against = ": throughput against a single node, depth 64"
 		r.report("one async standby"+against, w, one.rate/alone.rate, atLeast(0.6))

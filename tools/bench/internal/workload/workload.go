@@ -94,7 +94,8 @@ type Env struct {
 
 	// Only for [Parts].
 	Stile    string // the command-line program
-	Baseline string // another stiled to compare with on the slow disk; may be empty
+	Baseline string // another stiled to compare with; may be empty
+	Profiles string // the directory for CPU profiles; may be empty
 }
 
 // Measure runs all workloads in each of several rounds. It fails at a wrong answer, or if a
