@@ -8,7 +8,6 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/quorum"
-	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
@@ -20,7 +19,7 @@ type voter struct {
 	interrupt func()          // what a crash does to the write under way; nil: there is none
 	filesLost bool            // and not written again yet
 	compacted uint64          // the index of the last Compact
-	removed   raftlog.RemovedFiles
+	removed   wal.RemovedFiles
 	woken     bool // a call of Tick is due now
 }
 

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 const (
@@ -61,7 +63,7 @@ type spaceWatch struct {
 	last     atomic.Pointer[Space]
 	ofVolume func(dir string) (free, size int64, err error) // disk.Space, except in tests
 	began    time.Time
-	removed  RemovedFiles
+	removed  wal.RemovedFiles
 }
 
 func (s *spaceWatch) get() Space {

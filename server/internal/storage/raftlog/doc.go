@@ -9,6 +9,5 @@
 //   - writer.go: the goroutine that writes and reads the log
 //   - lostfiles.go: files that are removed or cut while the node runs
 //   - diskspace.go: watching the free space
-//   - removedfiles.go: the space of removed files that is not free yet
 //   - discardlog.go, forcenewcluster.go: the two repairs of a stopped node
 package raftlog

@@ -78,10 +78,10 @@ func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*
 		return nil, err
 	}
 	l.mark, l.ahead = decodeMark(mark), ahead
-	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastBatch) > 0 {
+	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastWrite) > 0 {
 		// After a failed sync the kernel may keep data in memory that it will never write, and report
 		// later syncs as successful. Only the last write can have failed, so it is done again.
-		if err := disk.WriteAt(l.last().name(), l.lastBatch, l.size-int64(len(l.lastBatch))); err != nil {
+		if err := disk.WriteAt(l.last().name(), l.lastWrite, l.size-int64(len(l.lastWrite))); err != nil {
 			return nil, err
 		}
 	}

@@ -121,19 +121,20 @@ func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err
 	if err != nil {
 		return nil, err
 	}
-	l.lastBatch = nil
+	var synced int64
 	s.size, err = s.scan(file, 0, size, func(offset int64, whole []byte) bool {
 		s.note(offset, binary.LittleEndian.Uint64(whole[8:]))
-		l.lastBatch = whole
+		synced = syncedBefore(offset, whole)
 		each(whole[headerLen:])
 		return true
 	})
 	if err != nil {
 		return nil, err
 	}
-	rest = make([]byte, size-s.size)
-	_, err = io.ReadFull(io.NewSectionReader(file, s.size, size), rest)
-	return rest, err
+	tail := make([]byte, size-synced)
+	_, err = io.ReadFull(io.NewSectionReader(file, synced, size), tail)
+	l.lastWrite = tail[:s.size-synced]
+	return tail[s.size-synced:], err
 }
 
 // content returns a file for reading, which stays on the disk meanwhile.
@@ -202,8 +203,8 @@ func (s *segment) valid(offset int64, whole []byte) bool {
 // shortBatch bounds the work for each offset in batchAfter.
 const shortBatch = 4 << 10
 
-// batchAfter reports whether a valid batch begins somewhere in the rest of a segment, which begins with an
-// invalid one and has unused space from `used` on. Any four bytes may be a length, so it checks a long batch
+// batchAfter reports whether the rest of a segment has a valid batch from after the sync of the invalid one
+// with which it begins. It has unused space from `used` on. Any four bytes may be a length, so it checks a long batch
 // only where one is expected: next, or last. The last one may happen to end like unused space.
 func (s *segment) batchAfter(rest []byte, used int) bool {
 	for at := 1; at < used && at+headerLen < len(rest); at++ {
@@ -211,7 +212,8 @@ func (s *segment) batchAfter(rest []byte, used int) bool {
 		next := at == wholeLength(rest, int64(len(rest)))
 		last := at+length >= used && at+length <= used+len(filler)
 		expected := length <= headerLen+shortBatch || next || last
-		if length > 0 && expected && s.valid(s.size+int64(at), rest[at:at+length]) {
+		offset, whole := s.size+int64(at), rest[at:at+length]
+		if length > 0 && expected && s.valid(offset, whole) && syncedBefore(offset, whole) > s.size {
 			return true
 		}
 	}

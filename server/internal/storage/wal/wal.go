@@ -17,6 +17,8 @@
 //   - read.go: reads them, and judges damage
 //   - mark.go: notices a lost end
 //   - ahead.go: writes space ahead, which makes syncs cheap
+//   - lazy.go: writes several batches before one sync
+//   - removedfiles.go: the space of removed files that is not free yet
 //   - obsolete.go: removes the segments that are no longer needed
 //   - dir.go, remove_unix.go, remove_windows.go: files on a disk
 package wal
@@ -90,10 +92,11 @@ type Log struct {
 	segments []*segment // the oldest first; the last one is appended to
 	file     *aheadFile
 	size     int64
+	synced   int64 // of that size; see lazy.go
 	buf      []byte
 
 	truncated int
-	lastBatch []byte // as it was read, with its header
+	lastWrite []byte // the batches at the end that may never have been synced, as they were read
 
 	obsolete []*segment // before segments, and still on the disk
 	refusal  error      // of the removal of the first of them
@@ -118,7 +121,7 @@ func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
 
 // open opens the last segment, and removes an incomplete batch.
 func (l *Log) open() (err error) {
-	l.lastBatch = nil
+	l.lastWrite, l.synced = nil, l.size
 	if l.file, err = l.openFile(l.last(), l.size); err != nil {
 		return err
 	}
@@ -148,6 +151,15 @@ func (l *Log) Append(index uint64, data []byte) error {
 }
 
 func (l *Log) write(index uint64, data []byte) error {
+	if err := l.put(index, data); err != nil {
+		return err
+	}
+	l.synced = l.size
+	return l.file.Sync()
+}
+
+// put writes a batch without a sync.
+func (l *Log) put(index uint64, data []byte) error {
 	if len(data) == 0 || len(data) > MaxBatch {
 		return fmt.Errorf("a batch of %d bytes: want 1 to %d", len(data), MaxBatch)
 	}
@@ -166,7 +178,7 @@ func (l *Log) write(index uint64, data []byte) error {
 	}
 	l.size += int64(len(b))
 	s.size = l.size
-	return l.file.Sync()
+	return nil
 }
 
 // Compact begins a new segment with a batch, and removes the oldest segments as long as all their
@@ -194,9 +206,12 @@ func (l *Log) beginSegment() error {
 	if err != nil {
 		return err
 	}
-	l.file, l.size, l.segments = file, 0, append(l.segments, next)
+	l.file, l.size, l.synced, l.segments = file, 0, 0, append(l.segments, next)
 	return l.fs.Sync()
 }
+
+// Abandon closes the file after an error, and writes nothing.
+func (l *Log) Abandon() { _ = l.file.file.Close() }
 
 // Close closes the file, and syncs the mark.
 func (l *Log) Close() error {

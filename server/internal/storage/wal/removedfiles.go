@@ -1,13 +1,13 @@
-package raftlog
+package wal
 
 import "time"
 
-// freedWithin is how long a removed file may take to become free space. Package wal shrinks a file by up to 50 MiB a
+// freedWithin is how long a removed file may take to become free space. Remove shrinks a file by up to 50 MiB a
 // second, and the file of ten million locks has several GiB.
 const freedWithin = 10 * time.Minute
 
 // RemovedFiles estimates how much of a volume the removed files of a log still take. The room of a node is its log
-// plus its free space, and a removed file is neither for a time: package wal shrinks the file in steps, XFS, btrfs
+// plus its free space, and a removed file is neither for a time: Remove shrinks the file in steps, XFS, btrfs
 // and ZFS free it in the background, and a backup may have it open. So the room that goes missing with a removal
 // counts as part of the log until it is back (quorum.md 6).
 //
