@@ -198,7 +198,7 @@ func (m *Member) apply(e *pb.Entry) error {
 		}
 	case entryRows:
 		t.size += size
-		t.openRows.add(e.GetData()[entryHeader:])
+		t.openRows.Add(e.GetData()[entryHeader:])
 	}
 	t.bytes += size
 	if kind == entryVersion {

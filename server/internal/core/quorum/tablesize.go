@@ -10,37 +10,20 @@ import (
 // short ones. Longer rows can take only one period of the log before the next snapshot shows them, and the room has
 // a margin for that.
 
-// The bytes in a snapshot of a lock or a waiter, before any snapshot has shown them; and of a finished request.
-const usualRow, finishedRow = 128, 26
+// usualRow is the bytes in a snapshot of a lock or a waiter, before any snapshot has shown them.
+const usualRow = 128
 
-// rowCount counts the locks and the waiters in a snapshot.
-type rowCount struct{ rows, bytes int }
-
-// add counts a part of the snapshot. A sample would not do: the oldest locks come first, and a leak has the newest.
-func (c *rowCount) add(part []byte) {
-	var rec replication.Record
-	for len(part) > 0 {
-		rest, err := replication.DecodeRecord(part, &rec)
-		if err != nil {
-			return // a node that needs these rows reports that
-		}
-		if kind := rec.Change.Kind; kind == locktable.GrantMade || kind == locktable.WaiterQueued {
-			c.rows++
-			c.bytes += len(part) - len(rest)
-		}
-		part = rest
-	}
-}
-
-func (c rowCount) average() int { return (c.bytes + c.rows - 1) / c.rows }
+// rowCount counts the locks and the waiters in a snapshot. A sample would not do: the oldest locks come first, and a
+// leak has the newest.
+type rowCount struct{ replication.RowCount }
 
 // bytesOf estimates the length of so many rows.
 func (c rowCount) bytesOf(rows int) int {
-	if c.rows == 0 {
+	if c.Rows == 0 {
 		return rows * usualRow
 	}
-	shown := min(rows, c.rows)
-	return shown*c.average() + (rows-shown)*min(c.average(), usualRow)
+	shown := min(rows, c.Rows)
+	return shown*c.Average() + (rows-shown)*min(c.Average(), usualRow)
 }
 
 // tableBytes is about the length of a snapshot.
@@ -52,10 +35,10 @@ func (m *Member) tableBytes() int {
 		finished += s.Finished()
 	})
 	bytes := t.lastRows.bytesOf(rows)
-	if t.openRows.bytes > t.lastRows.bytes {
+	if t.openRows.Bytes > t.lastRows.Bytes {
 		// The snapshot under way has outgrown the last one, and a leak must not go on until its end. Before that
 		// it would mislead, because its first rows are the oldest.
-		bytes = max(bytes, rows*t.openRows.average())
+		bytes = max(bytes, rows*t.openRows.Average())
 	}
-	return bytes + finished*finishedRow
+	return bytes + finished*replication.FinishedRow
 }

@@ -16,6 +16,7 @@
 //   - stream.go: the frames of a stream, their Sender and their Receiver
 //   - source.go: the rows of a table, for a snapshot
 //   - reader.go: the records of a log, to store them elsewhere
+//   - count.go: how many bytes the locks among some records take
 //   - codec.go: records as bytes
 //   - position.go: epochs and positions
 package replication

@@ -15,6 +15,12 @@ func (l *Log) NewReader() (*Reader, error) {
 	return &Reader{l, c}, nil
 }
 
+// NewReaderAtEnd returns a reader of the records that are appended from now on.
+func (l *Log) NewReaderAtEnd() *Reader {
+	c, _ := l.end(nil)
+	return &Reader{l, c}
+}
+
 // Pos is the position of the last record that was read.
 func (r *Reader) Pos() uint64 { return r.cur.pos }
 
