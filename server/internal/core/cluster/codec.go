@@ -25,6 +25,7 @@ var newMessage = [...]func() Message{
 	10: func() Message { return new(agreed) },
 	11: func() Message { return new(keep) },
 	12: func() Message { return new(descends) },
+	13: func() Message { return new(Report) },
 }
 
 // Append appends the encoded message: its type, its fields in their order and of fixed
@@ -81,6 +82,14 @@ func valid(m Message) bool {
 		epochs = []replication.Epoch{m.Position.Term, m.Epoch, m.Known}
 	case *Hello:
 		return valid(&m.Heartbeat)
+	case *Report:
+		if !valid(&m.Heartbeat) {
+			return false
+		}
+		epochs = []replication.Epoch{m.Word.Term}
+		for _, gap := range m.Gaps {
+			epochs = append(epochs, gap.From.Term, gap.To)
+		}
 	case *Join:
 		epochs = []replication.Epoch{m.Position.Term}
 	case *Ack:

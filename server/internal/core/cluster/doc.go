@@ -20,12 +20,19 @@
 //   - common.go, shared.go: whether a merge needs all grants, or which of the latest changes
 //   - included.go: which standbys have changes that this node lacks
 //   - standbys.go: which standbys are sent changes (priority-failover.md 8)
-//   - insync.go: which standbys must have applied a change before it is
-//     answered (priority-failover.md 9)
 //   - settings.go: lists of peers and settings that differ between nodes
 //     (priority-failover.md 11)
 //   - priority.go: the priority of nodes whose lists differ
 //   - version.go: the cluster version (formats.md)
+//
+// Sync mode has further rules, in docs/internals/sync-mode.md:
+//
+//   - commit.go: when an answer leaves (sync-mode.md 1)
+//   - insync.go, delays.go: which standbys must have applied a change before it is answered (sync-mode.md 2)
+//   - sure.go: whether a node knows that it has all confirmed changes (sync-mode.md 3)
+//   - absent.go: for which peers it waits otherwise (sync-mode.md 4)
+//   - restore.go, gaps.go: a table from the disk, and whether it is merged (sync-mode.md 5)
+//   - disk.go: what is stored beside the table, and a disk that doesn't work (sync-mode.md 6)
 //
 // The rest serves them all:
 //

@@ -25,6 +25,7 @@ type election struct {
 	failedDonors uint16
 	due          [contract.MaxPeers]Time // since when each node should have become active
 	skipped      uint16                  // ids of nodes that did not, though due
+	loggedAbsent uint16                  // ids of the nodes for which a wait is in the log
 	candidacy    *candidacy
 	wait         electionWait // as of the latest step
 }
@@ -50,7 +51,7 @@ func (e *election) interrupt() { e.deciding, e.due = false, [contract.MaxPeers]T
 // end is called when some node is active.
 func (e *election) end() {
 	e.interrupt()
-	e.skipped, e.candidacy = 0, nil
+	e.skipped, e.loggedAbsent, e.candidacy = 0, 0, nil
 }
 
 // skipIfLate skips a node that should have become active for longer than patience, and
@@ -161,6 +162,9 @@ func (m *Member) followActive(p *peer) {
 	if f := m.follow; f != nil && f.peer == p.id && !f.pull && f.term == p.state.Position.Term {
 		if m.Position().Term == f.term && m.Position().Pos >= p.state.Position.Pos {
 			m.upToDate = p.heard
+			if !p.readsStanding {
+				m.assureByItself(f.term)
+			}
 		}
 		return
 	}
@@ -184,9 +188,9 @@ func (m *Member) pull(p *peer, fromDonor bool) {
 		m.sendHeartbeats()
 	}
 	// Only a snapshot can replace a diverged table. And a lease in the log counts from its arrival, so after a long
-	// absence it would end late by that time. A snapshot has what is left of each lease.
+	// absence it would end late by that time, like each lease of a restored table. A snapshot has what is left of each lease.
 	longAbsent := m.now-m.upToDate > 2*m.cfg.FailureTimeout && at != p.state.Position
-	if m.actions.Diverged() || longAbsent {
+	if m.actions.Diverged() || longAbsent || m.isRestored() {
 		at = replication.Position{}
 	}
 	m.send(p.id, &Join{m.streams, at})
@@ -211,6 +215,11 @@ func (m *Member) decide() electionWait {
 			}
 			return electionWait{waitAtStart, p.id}
 		}
+	}
+	if p := m.absentPeer(); p != nil && m.witnessed() < 0 {
+		m.withdraw("a missing peer may have locks that this node lacks")
+		m.election.staleAnswers = true
+		return m.waitForAbsent(p)
 	}
 	if m.election.staleAnswers {
 		// The answers, and the epoch, may date from before a peer was given up.
@@ -247,11 +256,12 @@ func (m *Member) decide() electionWait {
 	}
 	if m.election.candidacy == nil && m.distrustsSilence() {
 		m.election.distrusted = true
+		m.doubt() // the active node may be alive, and answer without this one
 		return electionWait{text: waitAfterTakeovers}
 	}
 	switch c := m.election.candidacy; {
 	case c == nil:
-		if !m.epochs.cannotPersist && m.takeEpoch(toPromote) {
+		if !m.cannotPersist() && m.takeEpoch(toPromote) {
 			m.role, m.election.candidacy = contract.Candidate, new(candidacy)
 		}
 	case !c.stored:
@@ -261,6 +271,7 @@ func (m *Member) decide() electionWait {
 			c.stored = false
 		}
 	default:
+		m.noteGap(c.epoch)
 		m.becomeActive(c.epoch, c.start, false, m.whyElected())
 		m.resolveSplitBrain() // a standby may have other changes, so no client is served before
 		return electionWait{}
@@ -305,10 +316,10 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 		}
 	}
 	// If no other node is left either, this one goes on trying to store an epoch.
-	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.epochs.cannotPersist)
+	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.cannotPersist())
 	for _, p := range m.peers {
 		if p.usable() {
-			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping)
+			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping && !p.standing.Waits)
 		}
 	}
 	if !found {

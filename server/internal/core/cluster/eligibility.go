@@ -17,7 +17,7 @@ func (m *Member) ineligible(p *peer) string {
 	case p.state.Stopping:
 		return "is stopping"
 	case p.state.CannotPersist:
-		return "can't store epochs: see its log, and its state directory"
+		return "can't write its state directory: see its log"
 	}
 	return ""
 }
@@ -33,6 +33,8 @@ func (m *Member) lacks(p *peer) string {
 		return lacksMuch
 	case p.starved:
 		return "receives no data"
+	case m.diskIgnores(p):
+		return "has come back, and this node has not stored that yet"
 	}
 	return ""
 }

@@ -15,6 +15,9 @@ type Environment interface {
 	// StoreEpoch writes an epoch down, even if it is stored already.
 	// StoredEpoch follows.
 	StoreEpoch(e replication.Epoch)
+	// Written releases the answers to releases up to the position, which is never below that of Committed. Only a
+	// member with a Disk calls it.
+	Written(pos uint64)
 }
 
 // actions is everything that the rules of a [Member] do to the world. A replica
@@ -55,6 +58,8 @@ type actions interface {
 	UseEpoch(e replication.Epoch, start uint32, ahead bool)
 	// Committed releases the answers to changes up to the position.
 	Committed(pos uint64)
+	// Abandon resets the sessions whose answers were not released.
+	Abandon()
 	// SetMode sets how clients are answered. active is the id for Redirect. No
 	// client is answered by the old mode after it returns.
 	SetMode(mode contract.Mode, active uint8)

@@ -78,6 +78,12 @@ func (m *Member) notReady(p *peer, reach uint16) string {
 	if there := p.state.Reach | bit(p.id); there|reach != there {
 		return "can't reach all nodes that this one can reach"
 	}
+	if p.standing.Short && !m.disk.Short {
+		return "is short of disk space"
+	}
+	if p.standing.Storing {
+		return "is writing the lock table to its disk"
+	}
 	if m.cfg.Sync && m.epochs.cannotPersist {
 		return "waits until this node can store epochs, and so follow it"
 	}

@@ -71,6 +71,16 @@ type peer struct {
 	renewedFor uint64           // the incarnation without an epoch file that an epoch was taken for
 	failbacks  contract.Backoff // how often it has failed soon after this node gave it the role
 
+	// See sure.go and absent.go.
+	readsStanding, toldStanding bool
+	standing                    Standing // its latest one
+	usableAt                    Time     // when any process of it last was
+	inSyncFrom                  uint64   // no change after this position was answered without it
+	leavingSince                Time     // since when it is told that it is out, although it is in sync; 0: it is not
+	leavingBeat                 uint64   // the first heartbeat that says so
+	delays                      delays
+	hasTableSince               Time // when it first acknowledged a position of the term
+
 	hadTable, descends, toldDescent bool // see common.go
 
 	apartSince Time             // since when this active node has seen it with another table; 0: it does not
@@ -101,7 +111,8 @@ const (
 )
 
 func (m *Member) reach(p *peer) reach {
-	if p.out.up && p.in.up && p.known && p.echo > 0 && m.now-p.echo <= m.cfg.FailureTimeout {
+	known := p.known && (p.toldStanding || !m.exchangesStanding(p))
+	if p.out.up && p.in.up && known && p.echo > 0 && m.now-p.echo <= m.cfg.FailureTimeout {
 		return live
 	}
 	if p.died() && !p.in.up && !p.out.up {
@@ -155,9 +166,10 @@ func (m *Member) incompatiblePeer(p *peer) bool {
 	return p.reached != live && p.incompatible > 0 && m.now-p.incompatible <= 2*m.cfg.FailureTimeout
 }
 
-// hasNoTable reports whether this node has no table of any term, as after its start.
+// hasNoTable reports whether this node has no table of any term, or only the one from its disk, as after its start.
 func (m *Member) hasNoTable() bool {
-	return m.role != contract.Active && m.Position() == (replication.Position{}) && !m.actions.Diverged()
+	empty := m.Position() == (replication.Position{}) && !m.actions.Diverged()
+	return m.role != contract.Active && (empty || m.isRestored())
 }
 
 // checkLinks dials peers without a link, and resets silent links. A message that such a
@@ -166,6 +178,9 @@ func (m *Member) checkLinks() {
 	for _, p := range m.peers {
 		was := p.reached
 		p.reached = m.reach(p)
+		if p.usable() {
+			p.usableAt = m.now
+		}
 		switch {
 		case p.reached == live:
 			p.oneWay, p.incompatible, p.loggedIncompatible = false, 0, false
@@ -318,6 +333,7 @@ func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 		id: p.id, rank: p.rank, out: p.out, in: p.in, dialing: p.dialing, dialed: p.dialed,
 		incarnation: incarnation, before: p.incarnation, began: m.now, reached: p.reached, linked: p.linked,
 		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks, failbacks: p.failbacks,
+		readsStanding: p.readsStanding, usableAt: p.usableAt,
 	}
 	m.actions.ForgetSharedWith(p.id)
 	m.election.forgive(p.id)

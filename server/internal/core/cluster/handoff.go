@@ -105,13 +105,27 @@ func (m *Member) handOff() {
 	case h.prepared && h.epoch.Less(m.epochs.known):
 		// The successor would have to reject the handoff.
 		m.abortHandoff("a higher epoch was taken during the handoff")
-	case h.prepared && m.now-h.since > h.hold:
+	case h.prepared:
+		m.finishHandoff(h, p)
+	}
+}
+
+// finishHandoff sends Go when the successor has the whole table, and the waiting answers have left. A failback is not
+// urgent, so it insists on the latter: a standby that lacks a record would need the whole table again.
+func (m *Member) finishHandoff(h *handoff, p *peer) {
+	hasTable := m.answers.mode == contract.Freeze && p.acked == m.Position()
+	late := m.now-h.since > h.hold
+	switch {
+	case hasTable && m.commitPosition() >= m.Position().Pos:
+		m.sendGo(h, p)
+	case hasTable && !h.failback && (late || !m.disk.works()):
+		m.do().Abandon() // a standby would let those answers leave
+		m.sendGo(h, p)
+	case late:
 		m.abortHandoff("the standbys did not catch up in time")
 		m.handoffs.backOff(m.now)
-	case h.prepared && m.answers.mode == contract.Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
-		// A failback is not urgent, so it waits for all standbys in sync. One that
-		// lacks a record would need the whole table again.
-		m.sendGo(h, p)
+	case m.stores() && m.disk.Flushed != m.Position():
+		m.cfg.Disk.Flush()
 	}
 }
 
@@ -123,6 +137,8 @@ func (m *Member) obstacle(p *peer) string {
 		return "the successor is unreachable"
 	case p.state.Stopping:
 		return "the successor is stopping"
+	case m.diskIgnores(p):
+		return "this node has not stored the successor's return yet"
 	}
 	return m.ownObstacle()
 }
@@ -148,6 +164,7 @@ func (m *Member) sendGo(h *handoff, p *peer) {
 		p.failbacks.BeginTrial(m.now)
 	}
 	m.stepDown(slog.LevelInfo, at, h.why, slog.Int("successor", int(p.id)))
+	m.assureByItself(at.Term)
 }
 
 func (m *Member) abortHandoff(why string) {
@@ -167,6 +184,8 @@ func (m *Member) successor() (p *peer, why string, failback bool) {
 		return m.stopSuccessor(), "it is stopping", false
 	case m.epochs.cannotPersist && (m.epochs.tokens.wantNext || m.epochs.tokens.overtaken):
 		return m.best(m.closeBehind), "it can't store an epoch", false
+	case m.diskSuccessor() != nil:
+		return m.diskSuccessor(), "its disk is full or doesn't work", false
 	case m.requested() != nil && !m.closeBehind(m.requested()):
 		return nil, "", false // requests would be on hold in vain, and a failback would go against the operator
 	case m.requested() != nil:
@@ -203,7 +222,7 @@ func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	}
 	m.learn(msg.Above)
 	f := m.follow
-	if m.role != contract.Standby || m.stop.begun || m.epochs.cannotPersist ||
+	if m.role != contract.Standby || m.stop.begun || m.cannotPersist() ||
 		f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
 		m.send(p.id, &Prepared{ID: msg.ID})
 		return

@@ -5,14 +5,15 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 // sendHeartbeats sends heartbeats: at their interval, at once to a peer that asked something,
 // and at once to all when something in them has changed.
 func (m *Member) sendHeartbeats() {
-	s := m.heartbeat()
+	s := Report{m.heartbeat(), m.standing()}
 	news := s
-	news.Position.Pos = 0 // it changes all the time
+	news.Position.Pos, news.Word.Beat = 0, 0 // they change all the time
 	changed := news != m.lastSent
 	m.lastSent = news
 	for _, p := range m.peers {
@@ -21,12 +22,16 @@ func (m *Member) sendHeartbeats() {
 		}
 		p.answerNow = false
 		p.beatAt = m.now + m.cfg.Heartbeat
-		own := m.stamp(s)
+		own := Report{m.stamp(s.Heartbeat), s.Standing}
 		own.Echo, own.Answer = p.theirBeat, p.theirAsk
 		if !p.in.up {
 			own.Echo = 0 // it came over a link that is down
 		}
-		m.send(p.id, &own)
+		if m.exchangesStanding(p) {
+			m.send(p.id, &own)
+		} else {
+			m.send(p.id, &own.Heartbeat)
+		}
 	}
 }
 
@@ -53,7 +58,7 @@ func (m *Member) stamp(s Heartbeat) Heartbeat {
 func (m *Member) heartbeat() Heartbeat {
 	s := Heartbeat{
 		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.epochs.known,
-		Stopping: m.stop.begun, CannotPersist: m.epochs.cannotPersist, NoSavedEpoch: m.epochs.noneSaved,
+		Stopping: m.stop.begun, CannotPersist: m.cannotPersist(), NoSavedEpoch: m.epochs.noneSaved,
 		Diverged: m.actions.Diverged(), Paused: m.term.unconfirmed, Sync: m.cfg.Sync,
 		Reach: bit(m.cfg.Self), // the previous release takes a node without this bit for one that offers no table
 		Ask:   m.election.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
@@ -87,13 +92,31 @@ func (m *Member) receiveHello(p *peer, hello *Hello) {
 	m.receiveHeartbeat(p, &hello.Heartbeat)
 }
 
+func (m *Member) receiveReport(p *peer, r *Report) {
+	current, echoed := p.isCurrent(&r.Heartbeat), p.state.Echo
+	m.receiveHeartbeat(p, &r.Heartbeat)
+	if !current {
+		return
+	}
+	m.receiveStanding(p, &r.Standing)
+	if r.Echo > echoed {
+		m.timeAnswer(p, Time(r.Echo))
+	}
+}
+
+// isCurrent reports false for a heartbeat of an earlier process, and for one that is older than the last one.
+func (p *peer) isCurrent(s *Heartbeat) bool {
+	return s.Incarnation == p.incarnation && (!p.known || s.Beat > p.theirBeat)
+}
+
 func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if m.cfg.MetClock != nil {
 		m.cfg.MetClock(s.Clock)
 	}
-	if s.Incarnation != p.incarnation || p.known && s.Beat <= p.theirBeat {
-		return // of an earlier process, or older than the last one
+	if !p.isCurrent(s) {
+		return
 	}
+	m.metVeteran = m.metVeteran || !s.NoSavedEpoch || s.Position != (replication.Position{})
 	first := !p.known
 	if p.known && p.state.Role != s.Role {
 		m.election.forgive(p.id)

@@ -50,7 +50,7 @@ func (m *Member) hasOtherChanges(p *peer) bool {
 		return false
 	case p.state.Diverged: // its position says nothing about its table
 		return !p.merged
-	case at == (replication.Position{}):
+	case at == (replication.Position{}) || m.supersedes(p):
 		return false
 	case m.role == contract.Active && at.Term == m.term.epoch:
 		return false

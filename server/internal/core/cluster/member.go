@@ -30,6 +30,11 @@ type Config struct {
 	Sync        bool
 	SyncTimeout time.Duration
 
+	// Disk stores the table, and answers wait for it too. It is nil unless Sync is set, and for a node that is to forget
+	// its locks. PeerWait is how long a node with a Disk waits for a peer that may have confirmed changes.
+	Disk     Disk
+	PeerWait time.Duration
+
 	// Known is the highest epoch in the epoch file, zero if there was none.
 	Known replication.Epoch
 
@@ -103,8 +108,16 @@ type Member struct {
 
 	inSync    uint16 // the standbys that must have applied a change before it is answered
 	committed uint64 // as last passed to the table
+	written   uint64 // likewise
 
-	lastSent Heartbeat                                                   // as last sent to all
+	disk       disk
+	sureness   sureness
+	comeback   comeback
+	gaps       Gaps
+	waitsFrom  Time // no wait for a peer begins earlier
+	metVeteran bool // a peer has had an epoch file or a table, so the cluster is not new
+
+	lastSent Report                                                      // as last sent to all
 	counts   struct{ promotions, handoffs, stepDowns, conflicts uint64 } // for the status
 }
 
@@ -118,12 +131,10 @@ func New(cfg Config, env Environment, table contract.Table, now Time) *Member {
 
 func newMember(cfg Config, a actions, now Time) *Member {
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, startupEnds: now + cfg.StartupTimeout,
+		cfg: cfg, list: cfg.Peers.String(), actions: a,
 		epochs:    epochs{known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N, noneSaved: cfg.Known.N == 0},
-		election:  election{lastActive: now},
 		handoffs:  handoffs{giver: giver{handedTo: -1}},
-		answers:   answers{lastUseful: now},
-		committed: 1<<64 - 1, version: cfg.Version,
+		committed: 1<<64 - 1, written: 1<<64 - 1, version: cfg.Version,
 	}
 	for rank, p := range cfg.Peers {
 		if p.ID == cfg.Self {
@@ -132,7 +143,18 @@ func newMember(cfg Config, a actions, now Time) *Member {
 		}
 		m.addPeer(p.ID, rank)
 	}
+	m.begin(now)
 	return m
+}
+
+// begin makes a time that of the node's start.
+func (m *Member) begin(now Time) {
+	m.now, m.startedAt, m.resumedAt = now, now, now
+	m.startupEnds = now + m.cfg.StartupTimeout
+	m.election.lastActive, m.answers.lastUseful, m.disk.notedAt = now, now, now
+	for _, p := range m.peers {
+		p.silentSince = now
+	}
 }
 
 func (m *Member) addPeer(id uint8, rank int) *peer {
@@ -183,6 +205,9 @@ func (m *Member) LastLook() Time { return m.now }
 // Tick lets time pass.
 func (m *Member) Tick(now Time) {
 	m.advanceClock(now)
+	if m.isRestored() {
+		m.replica.standStill()
+	}
 	m.step()
 	m.noteShared()
 }
@@ -192,6 +217,7 @@ func (m *Member) Stop(now Time) {
 	m.advanceClock(now)
 	if !m.stop.begun {
 		m.stop.begun, m.stop.since = true, m.now
+		m.doubt() // the active node no longer waits for this one
 	}
 	m.step()
 }
@@ -271,6 +297,8 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 	switch msg := msg.(type) {
 	case *Heartbeat:
 		m.receiveHeartbeat(p, msg)
+	case *Report:
+		m.receiveReport(p, msg)
 	case *Join:
 		switch {
 		case msg.Stream != 0:
@@ -361,6 +389,7 @@ func (m *Member) applyRules() {
 	if m.role == contract.Active {
 		m.keepInSync(m.noteBehind())
 	}
+	m.updateNote()
 	m.startStreams()
 	m.finishStop()
 	m.setMode()

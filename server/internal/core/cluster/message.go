@@ -27,7 +27,7 @@ type Heartbeat struct {
 	Epoch, Known replication.Epoch
 
 	Stopping      bool // it hands off its role and ends
-	CannotPersist bool // it can't store an epoch
+	CannotPersist bool // it can't store an epoch, or its table
 	NoSavedEpoch  bool // it started without an epoch file
 	Diverged      bool // its table has other changes than its position says, as it has stepped down
 	Paused        bool // it was paused, and waits for answers from all peers
@@ -57,6 +57,34 @@ type Heartbeat struct {
 type Hello struct {
 	Heartbeat
 	Advertise, Peers []byte // the address of the sender, and its list of peers
+}
+
+// Report takes the place of a heartbeat between two nodes that store their tables.
+type Report struct {
+	Heartbeat
+	Standing
+}
+
+// Standing is what the rules of sync mode need to know of a node (sync-mode.md 3).
+type Standing struct {
+	Sure     bool // its table has all confirmed changes
+	Waits    bool // for a missing peer, so it won't become active now
+	Restored bool // its table is from its disk, and needs a merge only if it is in a gap
+	Short    bool // of disk space
+	Storing  bool // its disk doesn't have its table yet
+
+	Ignores uint16 // ids of the nodes that it might not wait for after a restart
+	Word    Word   // its own if it is active, or else the last one that it has heard
+	Gaps    Gaps
+}
+
+// Word is what an active node says of its standbys.
+type Word struct {
+	Term replication.Epoch
+	Beat uint64 // of that node's report; 0 in the report itself
+
+	In  uint16 // ids of those that it vouches for
+	Out uint16 // ids of those that it may answer without
 }
 
 // Join asks the receiver for its stream, from the sender's position on. Without a
@@ -142,3 +170,4 @@ func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }
 func (m *agreed) layout() (byte, any, []*[]byte)   { return 10, m, nil }
 func (m *keep) layout() (byte, any, []*[]byte)     { return 11, m, nil }
 func (m *descends) layout() (byte, any, []*[]byte) { return 12, m, nil }
+func (m *Report) layout() (byte, any, []*[]byte)   { return 13, m, nil }

@@ -20,6 +20,8 @@ func (m *Member) advanceClock(now Time) {
 		m.startupEnds += gap
 	}
 	m.resumedAt = m.now
+	m.extendWaits(gap)
+	m.doubtAfterPause(gap)
 	m.log(slog.LevelWarn, "this node was paused", slog.Duration("for", gap))
 	m.abortHandoff("this node was paused")
 	m.handoffs.prepared = nil

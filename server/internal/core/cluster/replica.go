@@ -16,6 +16,7 @@ type replica struct {
 	table   contract.Table
 	addr    func(id uint8) string
 	keepLog int
+	disk    Disk // nil: nothing is stored
 
 	receiver *replication.Receiver // nil while the node is active
 	log      *replication.Log      // what can be sent on: of a standby, what it has applied
@@ -23,6 +24,9 @@ type replica struct {
 	// diverged: this node was active beside another one and stepped down. Its
 	// position is where its term began, but its table has other changes.
 	diverged bool
+	// restored: the table is from the disk. Its leases were last extended at stoodStillUntil.
+	restored        bool
+	stoodStillUntil locktable.Time
 
 	from     int // the peer that the stream comes from, -1 if there is none
 	stream   uint64
@@ -42,7 +46,7 @@ type replica struct {
 
 func newReplica(cfg *Config, env Environment, table contract.Table) *replica {
 	r := &replica{
-		Environment: env, table: table, keepLog: cfg.KeepLog,
+		Environment: env, table: table, keepLog: cfg.KeepLog, disk: cfg.Disk,
 		receiver: replication.NewReceiver(replication.Position{}), from: -1,
 	}
 	r.applyChange = func(s *locktable.Shard) { s.Apply(table.Now(), r.change) }
@@ -81,12 +85,17 @@ func (r *replica) Cut(peer uint8) {
 
 func (r *replica) Promote(term replication.Epoch, start uint32, forkPoint replication.Position, gap time.Duration) {
 	r.feeds.dropOffer()
+	if r.restored {
+		r.standStill()
+		r.restored, gap = false, 0
+	}
 	r.log = replication.NewLogAt(Start(term, start), forkPoint, r.keepLog)
 	r.receiver, r.from, r.staged, r.ackDue, r.diverged = nil, -1, nil, false, false
 	r.table.UseTokens(term, start, false)
 	r.table.SetLog(r.log)
 	now := r.table.Now()
 	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })
+	r.store(r.log, forkPoint != replication.Position{})
 }
 
 // Demote keeps the log for other standbys, unless the table has diverged.
@@ -113,6 +122,8 @@ func (r *replica) UseEpoch(e replication.Epoch, start uint32, ahead bool) {
 
 func (r *replica) Committed(pos uint64) { r.table.Committed(pos) }
 
+func (r *replica) Abandon() { r.table.Abandon() }
+
 func (r *replica) SetMode(mode contract.Mode, active uint8) {
 	addr := ""
 	if mode == contract.Redirect {
@@ -136,13 +147,16 @@ func (r *replica) apply(peer uint8, frame []byte) (epoch replication.Epoch, err 
 	if replication.StreamOf(frame) == r.stream {
 		r.frames++
 	}
+	before := r.receiver.Position()
 	err = r.receiver.Frame(frame, sink{r, &epoch})
 	at := r.receiver.Position()
 	if r.log != nil && r.log.Term() != at.Term {
 		r.feeds.stopSnapshots() // their rows would be of this term, under positions of the one before
 	}
 	if r.log == nil && at != (replication.Position{}) && !r.diverged || r.log != nil && r.log.Position() != at {
+		continues := r.log != nil && r.log.Position() == before
 		r.log = replication.NewLogAt(at, replication.Position{}, r.keepLog)
+		r.store(r.log, continues)
 	}
 	// The rows of a snapshot change no position, and are acknowledged as well:
 	// the sender waits for that.
@@ -222,11 +236,17 @@ func (s sink) StageApply(rec *replication.Record) {
 	}
 }
 
-func (s sink) Install() {
+func (s sink) installStaged() {
 	for i, staged := range s.staged {
 		s.table.With(i, func(sh *locktable.Shard) { sh.Install(staged, s.table.Now()) })
 	}
 	s.staged = nil
+}
+
+func (s sink) Install() {
+	s.store(nil, false)
+	s.installStaged()
+	s.restored = false
 	s.forgetSharedExcept(s.from)
 	s.log, s.diverged = nil, false // apply begins a new log
 	for id := range s.feeds.each {

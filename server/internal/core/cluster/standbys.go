@@ -58,7 +58,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 	}
 	p.ackedAt = m.now
 	if m.role == contract.Active && a.Position.Term == m.term.epoch && p.acked.Term != m.term.epoch {
-		m.term.isolated = false
+		m.term.isolated, p.hasTableSince = false, m.now
 		m.log(slog.LevelInfo, "standby has the lock table", slog.Int("peer", int(p.id)))
 	}
 	p.acked = a.Position

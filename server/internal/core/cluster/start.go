@@ -2,10 +2,9 @@ package cluster
 
 import (
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
-// awaitedAtStart reports whether this node, which would become active with an empty lock table, must
+// awaitedAtStart reports whether this node, which would become active with the table that it has started with, must
 // wait for a peer without a link (priority-failover.md 1). A refused connection, a failed name lookup
 // and silence can all come from this node's own side, while the peer serves.
 func (m *Member) awaitedAtStart(p *peer) bool {
@@ -19,7 +18,7 @@ func (m *Member) awaitedAtStart(p *peer) bool {
 func (p *peer) seenToEnd() bool { return p.echo > 0 && p.ended && p.refused }
 
 // heardWithTable reports whether the peer has said lately, over any connection, that it is active,
-// follows an active node, or has a lock table to become active with. A peer that has none of these is no
+// follows an active node, or has a later lock table to become active with. A peer that has none of these is no
 // reason to wait: two such nodes would wait for each other. A dial may take a failure timeout, so the
 // last message may be two failure timeouts old.
 func (m *Member) heardWithTable(p *peer) bool {
@@ -27,13 +26,15 @@ func (m *Member) heardWithTable(p *peer) bool {
 		return false
 	}
 	s := &p.state
-	couldTakeOver := s.Position != (replication.Position{}) && !s.CannotPersist
+	couldTakeOver := m.Position().Compare(s.Position) < 0 && !s.CannotPersist
 	return s.Role == contract.Active || m.seesOther(s) || couldTakeOver
 }
 
 // startsAlone reports whether a node that becomes active now can't tell if its cluster serves
-// without it: it has no lock table, and reaches no peer.
-func (m *Member) startsAlone() bool { return len(m.cfg.Peers) > 1 && m.hasNoTable() && m.alone() }
+// without it: it has no current lock table, and reaches no peer.
+func (m *Member) startsAlone() bool {
+	return len(m.cfg.Peers) > 1 && m.hasNoTable() && m.alone() && !m.isSure()
+}
 
 // startsIsolated reports whether such a node is not ready. A node without an epoch file is taken for the
 // first one of a new cluster, whose other nodes may be started only when it is ready.

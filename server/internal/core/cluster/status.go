@@ -18,7 +18,7 @@ func (m *Member) Status() contract.Status {
 		ID: m.cfg.Self, Rank: m.rank, Role: m.role.String(), Reason: m.why, Mode: m.answers.mode.String(),
 		Position: at.String(), Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N,
 		Promotions: m.counts.promotions, Handoffs: m.counts.handoffs, StepDowns: m.counts.stepDowns, Peers: []contract.PeerStatus{},
-		Active: m.knownActive(), CannotPersist: m.epochs.cannotPersist, Stopping: m.stop.begun, Sync: m.cfg.Sync,
+		Active: m.knownActive(), CannotPersist: m.cannotPersist(), Stopping: m.stop.begun, Sync: m.cfg.Sync,
 		Starting: m.now-m.startedAt < m.cfg.FailureTimeout, // a longer wait for peers has the role Joining
 	}
 	if m.answers.idle {
@@ -50,8 +50,8 @@ func (m *Member) Status() contract.Status {
 		namesWait = true
 	case m.role == contract.Candidate:
 		v.Reason = "it is about to become active"
-	case m.epochs.cannotPersist && m.role != contract.Active && v.Active < 0:
-		v.Reason = "it can't store epochs, so it can't become active"
+	case m.cannotPersist() && m.role != contract.Active && v.Active < 0:
+		v.Reason = "it can't write its state directory, so it can't become active"
 		namesWait = m.election.wait.text == waitForEpoch
 	case v.Reason != "":
 	case m.role == contract.Joining:
@@ -76,12 +76,12 @@ func (m *Member) Status() contract.Status {
 			v.Reason += "; " + back
 		}
 	}
-	v.Problems = slices.Concat(m.takeoverProblems(), m.outbiddingProblems())
+	v.Problems = slices.Concat(m.takeoverProblems(), m.outbiddingProblems(), m.absentProblems(), m.diskProblems())
 	for _, p := range m.peers {
 		if m.hasLeft(p) {
 			continue // only the nodes that list this peer report it as unreachable
 		}
-		v.Problems = slices.Concat(v.Problems, m.failbackProblems(p), m.mergeProblems(p), m.listProblems(p))
+		v.Problems = slices.Concat(v.Problems, m.failbackProblems(p), m.mergeProblems(p), m.listProblems(p), m.slowProblems(p))
 		pv := contract.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
 			Incompatible: m.incompatiblePeer(p) && (p.loggedIncompatible || !p.out.up)}
 		if p.reached == live {

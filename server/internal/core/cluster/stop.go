@@ -47,6 +47,9 @@ func (m *Member) stopSuccessor() *peer {
 	if m.best(func(p *peer) bool { return p.state.Position.Term == m.Position().Term }) != nil {
 		lost = "locks that no standby has are lost"
 	}
+	if m.stores() && m.disk.works() {
+		lost = "the locks stay on the disk"
+	}
 	m.log(slog.LevelWarn, "no node can take over: "+lost, slog.String("reason", m.noSuccessor()))
 	return nil
 }

@@ -40,10 +40,12 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.election.end()
 	m.handoffs.begin()
 	m.split, m.follow = split{}, nil
+	m.sureness, m.comeback = sureness{}, comeback{}
+	m.updateNote() // before the term is on the disk
 	m.do().Promote(e, start, m.term.forkPoint, m.outage())
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.apartSince = 0, 0, 0
-		p.failbacks.EndTrial(m.now, !handed && p == m.election.predecessor)
+		p.failbacks.EndTrial(m.now, (!handed || p.state.CannotPersist) && p == m.election.predecessor)
 		p.acked = replication.Position{}
 		m.stopStream(p)
 		if p.reached == live {
@@ -58,7 +60,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
 		slog.Uint64("fork_term", uint64(m.term.forkPoint.Term.N)), slog.Uint64("fork_position", m.term.forkPoint.Pos))
 	if m.term.isolated {
-		m.log(slog.LevelWarn, "no peer was reached since the start: this node serves with an empty lock table, and is not ready")
+		m.log(slog.LevelWarn, "no peer was reached since the start: this node serves without their locks, and is not ready")
 	} else if startsAlone {
 		m.log(slog.LevelWarn, "no peer was reached since the start: another node may be active too, unless this is the first node of a new cluster")
 	}

@@ -680,3 +680,7 @@ func (w *world) tick(by time.Duration, rest bool) {
 		}
 	}
 }
+
+func (n *node) Written(uint64) { panic("a node without a disk reports a write") }
+
+func (n *node) Abandon() { n.show("abandon", "resets the connections whose answers wait") }

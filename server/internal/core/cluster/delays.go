@@ -1,0 +1,51 @@
+package cluster
+
+import "time"
+
+// The rules of sync-mode.md 2.
+const (
+	// A single try of a client has time for a delay of harmlessDelay.
+	harmlessDelay = 100 * time.Millisecond
+	// One delay counts for at most longestDelay, so that a single outage is no lasting problem.
+	longestDelay = time.Second
+
+	slowSum     = 400 * time.Millisecond
+	lastingSum  = 2 * time.Second
+	greatestSum = 3 * time.Second
+
+	// The sum falls by one part in toleratedShare of the time between two delays.
+	toleratedShare = 20
+	forgetAfter    = 10 * time.Second
+)
+
+// delays judges whether a standby or a disk is slow.
+type delays struct {
+	sum  time.Duration
+	last Time // the end of the latest one
+}
+
+// note takes something that has lasted from a time until now. A time that has been counted is not counted again.
+func (d *delays) note(from, now Time) {
+	from = max(from, d.last)
+	if now-from <= harmlessDelay {
+		return
+	}
+	left := max(0, d.sumAt(now)-(from-d.last)/toleratedShare)
+	d.sum = min(left+min(now-from, longestDelay), greatestSum)
+	d.last = now
+}
+
+// prolong keeps the sum from being forgotten.
+func (d *delays) prolong(now Time) { d.sum, d.last = d.sumAt(now), now }
+
+func (d *delays) sumAt(now Time) time.Duration {
+	if now-d.last > forgetAfter {
+		return 0
+	}
+	return d.sum
+}
+
+func (d *delays) slow(now Time) bool { return d.sumAt(now) >= slowSum }
+
+// lasts reports whether the delays are a problem for the operator.
+func (d *delays) lasts(now Time) bool { return d.sumAt(now) >= lastingSum }

@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"iter"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// Saved is what a [Disk] had when the node started.
+type Saved struct {
+	Position replication.Position // zero if it had no table
+	Note     Note
+
+	// Records has the rows and the changes of the table, with their times as of the last write.
+	Records iter.Seq[*replication.Record]
+	// DownFor is the time since that write. It is negative if that is unknown.
+	DownFor time.Duration
+}
+
+// Restore makes a saved table that of the node (sync-mode.md 5). It comes before the first Tick. A large table takes a
+// while, so the node's time begins with a reading of the clock afterwards.
+func (m *Member) Restore(saved *Saved, clock func() Time) {
+	note := saved.Note
+	m.gaps = note.Gaps
+	m.epochs.know(note.Epoch) // the epoch file may be gone
+	m.disk.note = note
+	if saved.DownFor >= 0 && saved.DownFor < m.cfg.PeerWait {
+		m.disk.ignored = note.ignores()
+	}
+	if m.disk.ignored != 0 && note.Term == saved.Position.Term {
+		m.comeback = comeback{term: note.Term, awaited: note.Awaited, until: m.now - saved.DownFor + m.cfg.PeerWait}
+	}
+	if saved.Position != (replication.Position{}) {
+		m.epochs.know(saved.Position.Term)
+		m.epochs.know(m.replica.restore(saved))
+	}
+	m.begin(clock())
+}
+
+// isRestored reports whether the table is still the one from the disk.
+func (m *Member) isRestored() bool { return m.replica != nil && m.replica.restored }
+
+// restore returns the highest epoch of the records.
+func (r *replica) restore(saved *Saved) (epoch replication.Epoch) {
+	r.stoodStillUntil = r.table.Now()
+	s := sink{r, &epoch}
+	s.Stage()
+	for rec := range saved.Records {
+		s.StageApply(rec)
+	}
+	s.installStaged()
+	r.restored = true
+	r.receiver = replication.NewReceiver(saved.Position)
+	r.log = replication.NewLogAt(saved.Position, replication.Position{}, r.keepLog)
+	return epoch
+}
+
+// standStill keeps the leases of a restored table from running, because nobody can renew them yet.
+func (r *replica) standStill() {
+	if !r.restored {
+		return
+	}
+	now := r.table.Now()
+	r.change = &locktable.Change{Kind: locktable.LeasesExtended, Lease: time.Duration(now - r.stoodStillUntil)}
+	r.stoodStillUntil = now
+	r.each(r.applyChange)
+}
+
+// store has the disk follow the log.
+func (r *replica) store(log *replication.Log, continues bool) {
+	if r.disk != nil {
+		r.disk.Follow(log, continues)
+	}
+}

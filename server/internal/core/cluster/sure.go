@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// A node is sure if it knows that its table has all confirmed changes (sync-mode.md 3). The active node vouches for the
+// standbys in sync, and answers without one only when that standby can no longer be sure.
+
+// sureness is a node's belief in its table while it is not active.
+type sureness struct {
+	sure  bool
+	until Time // the active node doesn't answer without this one before then, unless this one agrees
+	by    Word // that has made it sure
+
+	last    Word // of any active node, to be passed on
+	heardAt Time
+}
+
+// IntroduceStanding reports whether a peer has announced that it reads a [Report]. It comes with each Introduce.
+func (m *Member) IntroduceStanding(peer uint8, reads bool) {
+	if p := m.byID[peer]; p != nil {
+		p.readsStanding = reads
+	}
+}
+
+// exchangesStanding reports whether both nodes store their tables.
+func (m *Member) exchangesStanding(p *peer) bool { return m.stores() && p.readsStanding }
+
+// standing is what this node tells the peers that read it.
+func (m *Member) standing() Standing {
+	if !m.stores() {
+		return Standing{}
+	}
+	s := Standing{
+		Sure: m.sureness.sure, Waits: m.absentPeer() != nil, Restored: m.isRestored() && !m.disk.note.Sole,
+		Short: m.disk.Short, Storing: m.disk.Written.Term != m.Position().Term, Ignores: m.disk.ignored, Gaps: m.gaps,
+	}
+	switch {
+	case m.role == contract.Active:
+		s.Word = m.word()
+	case m.now-m.sureness.heardAt <= m.cfg.FailureTimeout:
+		s.Word = m.sureness.last
+	}
+	return s
+}
+
+// word is what the active node says of its standbys.
+func (m *Member) word() Word {
+	w := Word{Term: m.term.epoch, Out: ^m.inSync}
+	for _, p := range m.peers {
+		switch {
+		case m.inSync&bit(p.id) == 0:
+		case p.leavingSince != 0:
+			w.Out |= bit(p.id)
+		case m.appliedBy(p) >= max(p.inSyncFrom, 1) && !m.diskIgnores(p) && !m.term.unconfirmed:
+			w.In |= bit(p.id)
+		}
+	}
+	return w
+}
+
+// receiveStanding follows the receiveHeartbeat of the same report.
+func (m *Member) receiveStanding(p *peer, s *Standing) {
+	p.standing, p.toldStanding = *s, true
+	if p.mismatch {
+		return
+	}
+	for _, gap := range s.Gaps {
+		m.gaps.add(gap)
+	}
+	switch {
+	case m.role == contract.Active:
+	case p.state.Role == contract.Active:
+		p.answerNow = true // the active node times the answer
+		m.takeWord(p, s.Word)
+	case s.Word.Out&bit(m.cfg.Self) != 0 && m.sureness.by.before(s.Word):
+		m.doubt()
+	}
+}
+
+func (w Word) before(other Word) bool {
+	return w.Term.Less(other.Term) || w.Term == other.Term && w.Beat < other.Beat
+}
+
+// takeWord takes what an active node says itself.
+func (m *Member) takeWord(p *peer, w Word) {
+	s := &m.sureness
+	w.Beat = p.state.Beat
+	s.last, s.heardAt = w, m.now
+	until := Time(p.state.Echo) + time.Duration(p.state.FailureTimeout)
+	hasItsTable := m.Position().Term == w.Term && !m.actions.Diverged()
+	switch {
+	case w.Out&bit(m.cfg.Self) != 0:
+		m.doubt()
+	case w.In&bit(m.cfg.Self) != 0 && hasItsTable && p.state.Echo != 0 && until > m.now:
+		m.assure(w, until)
+	}
+}
+
+// assure makes this node sure.
+func (m *Member) assure(by Word, until Time) {
+	s := &m.sureness
+	s.sure, s.by, s.until = !m.stop.begun, by, until
+}
+
+// assureByItself is for a node that nobody vouches for: it has just had the active node's table of the term.
+func (m *Member) assureByItself(term replication.Epoch) {
+	m.assure(Word{Term: term, Beat: m.beat}, m.now+m.cfg.FailureTimeout)
+}
+
+// doubt is called when the active node may answer without this one from now on.
+func (m *Member) doubt() {
+	if m.sureness.sure {
+		m.sureness.sure, m.waitsFrom = false, m.now
+	}
+}
+
+// doubtAfterPause allows for an active node that has left this one out meanwhile, and that may be gone by now. After a
+// short pause, most of the silence was the network's.
+func (m *Member) doubtAfterPause(gap time.Duration) {
+	if gap > m.cfg.FailureTimeout/2 && m.now > m.sureness.until {
+		m.doubt()
+	}
+}
+
+// isSure reports whether this node knows that its table has all confirmed changes.
+func (m *Member) isSure() bool { return m.sureness.sure || m.cameBackInTime() }
+
+// noteLeaving notes whether the active node tells a standby in sync that it is out.
+func (m *Member) noteLeaving(p *peer, leaves bool) {
+	switch {
+	case !leaves:
+		p.leavingSince = 0
+	case p.leavingSince == 0:
+		p.leavingSince, p.leavingBeat = m.now, m.beat+1
+	}
+}
+
+// fallsSilent reports whether the standby may soon be left out for its silence. The other standbys need time to tell it.
+func (m *Member) fallsSilent(p *peer) bool {
+	return m.now-max(p.heard, m.resumedAt) > m.cfg.FailureTimeout*3/5
+}
+
+// mayLeaveOut reports whether a standby that is leaving can no longer be sure.
+func (m *Member) mayLeaveOut(p *peer) bool {
+	hasEnded := p.reached == gone && p.died() || p.state.Stopping
+	acknowledged := p.toldStanding && !p.standing.Sure && p.state.Echo >= p.leavingBeat
+	wordRanOut := m.now-min(p.heard, p.leavingSince) > m.cfg.FailureTimeout
+	return !m.exchangesStanding(p) || hasEnded || acknowledged || wordRanOut
+}
