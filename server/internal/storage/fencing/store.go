@@ -89,13 +89,11 @@ func OpenStore(dir string) (*Store, error) {
 		if !errors.Is(err, disk.ErrLocked) {
 			return nil, fmt.Errorf("state directory %s can't be locked: %w; choose one on a local disk with --state-dir", dir, err)
 		}
-		pid, _ := io.ReadAll(io.LimitReader(lock, 20))
-		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(string(pid), err.Error()))
+		pid, _ := io.ReadAll(io.LimitReader(lock, pidLen))
+		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(strings.TrimSpace(string(pid)), err.Error()))
 	}
 	// The pid is for the error above. A node must also start when the disk is full.
-	if lock.Truncate(0) == nil {
-		fmt.Fprintf(lock, "pid %d", os.Getpid())
-	}
+	_, _ = lock.WriteAt(fmt.Appendf(nil, "pid %-*d", pidLen-len("pid "), os.Getpid()), 0)
 	opened := time.Now()
 	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
 	s.version.Store(firstVersion)

@@ -1,0 +1,156 @@
+package tablefile
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// A batch is a header, a note if the header says so, and sections. formats.md has the bytes.
+
+// format is the first byte of each batch.
+const format = 1
+
+// flags say what a batch has, and which table it belongs to.
+type flags uint8
+
+const (
+	continues  flags = 1 << iota // its changes follow those of the last whole table
+	begins                       // a snapshot
+	inSnapshot                   // its rows and changes belong to the snapshot that has begun last
+	ends                         // that snapshot, which is the whole table from now on
+	hadTable                     // the files had a whole table before
+	hasNote
+
+	allFlags = 1<<iota - 1
+)
+
+// The kinds of a section.
+const (
+	changesSection = 1
+	rowsSection    = 2
+
+	sectionHeaderLen = 1 + 4
+)
+
+var order = binary.BigEndian
+
+// header begins a batch.
+type header struct {
+	flags    flags
+	clock    time.Duration // of the table; it stands still while the node has no current one
+	uptime   time.Duration // by the boot clock
+	position replication.Position
+}
+
+const headerLen = 1 + 1 + 8 + 8 + 13
+
+// storedNote is a cluster.Note as a batch has it.
+type storedNote struct {
+	Boot        uint64 // see Config.Boot
+	Epoch, Term replication.Epoch
+	Awaited     uint16
+	Sole        bool
+	Gaps        cluster.Gaps
+}
+
+// batch is a decoded one.
+type batch struct {
+	header
+	note     storedNote
+	sections []byte
+}
+
+var (
+	errMalformed = errors.New("a batch is malformed")
+	// ErrLater says that a later release has written the files.
+	ErrLater = errors.New("a later release has stored it: start that release")
+)
+
+// put writes the header over the first bytes of a batch.
+func (h *header) put(b []byte) {
+	b = append(b[:0], format, byte(h.flags))
+	b = order.AppendUint64(b, uint64(h.clock))
+	b = order.AppendUint64(b, uint64(h.uptime))
+	replication.AppendPosition(b, h.position)
+}
+
+func appendNote(b []byte, boot uint64, n *cluster.Note) []byte {
+	b, err := binary.Append(b, order, storedNote{boot, n.Epoch, n.Term, n.Awaited, n.Sole, n.Gaps})
+	if err != nil {
+		panic(err) // a field has no fixed size
+	}
+	return b
+}
+
+// beginSection appends the header of a section, which endSection completes.
+func beginSection(b []byte, kind byte) (out []byte, start int) {
+	return append(b, kind, 0, 0, 0, 0), len(b)
+}
+
+// endSection leaves an empty section out.
+func endSection(b []byte, start int) []byte {
+	length := len(b) - start - sectionHeaderLen
+	if length == 0 {
+		return b[:start]
+	}
+	order.PutUint32(b[start+1:], uint32(length))
+	return b
+}
+
+// decodeBatch checks all of a batch, also its records. The result refers to b.
+func decodeBatch(b []byte) (batch, error) {
+	if len(b) > 0 && b[0] > format {
+		return batch{}, ErrLater
+	}
+	if len(b) < headerLen || b[0] != format || b[1]&^allFlags != 0 {
+		return batch{}, errMalformed
+	}
+	var d batch
+	var err error
+	d.flags = flags(b[1])
+	d.clock, d.uptime = time.Duration(order.Uint64(b[2:])), time.Duration(order.Uint64(b[10:]))
+	d.position, d.sections, err = replication.DecodePosition(b[18:])
+	if err == nil && d.flags&hasNote != 0 {
+		var length int
+		length, err = binary.Decode(d.sections, order, &d.note)
+		d.sections = d.sections[length:]
+	}
+	if err == nil {
+		err = checkSections(d.sections)
+	}
+	if err != nil {
+		return batch{}, fmt.Errorf("%w: %w", errMalformed, err)
+	}
+	return d, nil
+}
+
+var errSection = errors.New("a section is cut short, or of an unknown kind")
+
+// nextSection splits the first section off.
+func nextSection(b []byte) (kind byte, records, rest []byte, err error) {
+	if len(b) < sectionHeaderLen {
+		return 0, nil, nil, errSection
+	}
+	kind, length, rest := b[0], order.Uint32(b[1:]), b[sectionHeaderLen:]
+	if kind != changesSection && kind != rowsSection || uint64(length) > uint64(len(rest)) {
+		return 0, nil, nil, errSection
+	}
+	return kind, rest[:length], rest[length:], nil
+}
+
+func checkSections(b []byte) (err error) {
+	var rec replication.Record
+	for len(b) > 0 && err == nil {
+		var records []byte
+		_, records, b, err = nextSection(b)
+		for len(records) > 0 && err == nil {
+			records, err = replication.DecodeRecord(records, &rec)
+		}
+	}
+	return err
+}

@@ -1,0 +1,347 @@
+package tablefile
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+)
+
+const (
+	// flushWithin is how long changes for which nobody waits stay unflushed.
+	flushWithin = 25 * time.Millisecond
+	// mostUnflushed bounds the rows of a snapshot that the flush for an answer has to take along.
+	mostUnflushed = 256 << 10
+
+	never = time.Duration(math.MaxInt64)
+)
+
+// Config is what a [File] needs from outside.
+type Config struct {
+	FS     wal.FS
+	Dir    string // of the files, for messages
+	Logger *slog.Logger
+
+	// Clock is monotonic. If Boot is not 0, it is the same for all processes of a boot, and Boot identifies that boot.
+	Clock func() time.Duration
+	Boot  uint64
+
+	// Space returns the free bytes of the volume, and its size. The size is 0 if the volume doesn't tell.
+	Space func() (free, size int64)
+	// Unit scales the sizes of space.go, for tests. 0 means 1 KiB.
+	Unit int64
+}
+
+// Table is the part of contract.Table from which snapshots are read.
+type Table interface {
+	Now() locktable.Time
+	Shards() int
+	With(shard int, f func(*locktable.Shard))
+}
+
+// File is the stored table of a node. Its owner calls Write and the other methods one at a time, with these exceptions:
+// any goroutine may call those of cluster.Disk, State, Problems and Filler, and Flush.Wait may run beside the others.
+type File struct {
+	inbox
+	composer composer
+	cfg      Config
+	wal      *wal.Log // nil after a failure
+
+	noteDue  bool          // the next batch has the note
+	written  progress      // of the last batch
+	flushAt  time.Duration // when the batches that nobody waits for are flushed
+	flushNow bool
+	flushing bool
+	broken   error // has happened during that flush
+
+	markChanged atomic.Bool // by the flush of a change, since the Writer has last synced it
+
+	space  space
+	upkeep upkeep
+
+	stateMu   sync.Mutex // guards the rest
+	state     cluster.DiskState
+	busySince [2]time.Duration // of the write and of the flush under way; 0: there is none
+	failure   error
+	measured  measurement
+}
+
+// progress is what the files have up to some batch.
+type progress struct {
+	position     replication.Position
+	serial       uint64
+	endsSnapshot bool // so the older files can go once it is flushed
+}
+
+// ErrDamaged says that the files have lost data.
+var ErrDamaged = errors.New("it has lost data")
+
+var errCutShort = errors.New("it ends before its last write")
+
+// Open reads the files, or begins them. The File does nothing before Attach.
+func Open(cfg Config) (*File, *cluster.Saved, error) {
+	cfg.Unit = cmp.Or(cfg.Unit, 1<<10)
+	l := new(loader)
+	log, err := openLog(cfg.FS, l)
+	if err != nil {
+		return nil, nil, err
+	}
+	f := &File{cfg: cfg, wal: log, noteDue: true, flushAt: never, inbox: inbox{wake: func() {}}}
+	saved := l.saved(cfg.Boot, cfg.Clock())
+	whole := l.table != nil
+	f.composer = composer{whole: whole, hadTable: whole, position: saved.Position, clock: l.last.clock, note: saved.Note}
+	f.composer.sizes.load(l)
+	f.inbox.note = saved.Note
+	f.space.used = l.bytes
+	f.written.position = saved.Position
+	f.state.Written, f.state.Flushed = saved.Position, saved.Position
+	return f, saved, nil
+}
+
+// openLog passes the batches to the loader. If the files have lost data, the error is ErrDamaged.
+func openLog(fs wal.FS, l *loader) (*wal.Log, error) {
+	log, err := wal.Open(fs, 0, l.add, l.check)
+	if err == nil && log.Lost() {
+		err = errCutShort
+		_ = log.Close() // nothing was written
+	}
+	return log, asDamage(err)
+}
+
+func asDamage(err error) error {
+	isCorrupt := errors.As(err, new(*wal.CorruptError)) || errors.Is(err, wal.ErrEmpty)
+	if isCorrupt || errors.Is(err, errCutShort) || errors.Is(err, errNoSnapshot) || errors.Is(err, errMalformed) {
+		return damage{err}
+	}
+	return err
+}
+
+// damage is an ErrDamaged.
+type damage struct{ cause error }
+
+func (d damage) Error() string      { return ErrDamaged.Error() + ": " + d.cause.Error() }
+func (d damage) Is(want error) bool { return want == ErrDamaged }
+
+// Attach names the table. wake is called when a method of cluster.Disk has made a Write due. It must not block.
+func (f *File) Attach(table Table, wake func()) { f.composer.table, f.wake = table, wake }
+
+// Write writes one batch with what is due, and reports whether more is due already. It must be called when the log of
+// changes has grown, after a wake, after each EndFlush, and at the time of Due.
+func (f *File) Write() (more bool) {
+	now := f.cfg.Clock()
+	f.setBusy(0, now)
+	f.flushNow = f.flush.Swap(false) || f.flushNow // first: whoever has asked for it, has made its change before
+	err := f.write(now)
+	if err != nil {
+		f.fail(err)
+	}
+	f.setBusy(0, 0)
+	return f.isUsable() && (f.takesRows() || f.mayBeginSnapshot())
+}
+
+func (f *File) isUsable() bool { return f.wal != nil && f.broken == nil }
+
+func (f *File) write(now time.Duration) error {
+	tick, err := f.keepUp(now)
+	if err != nil {
+		return err
+	}
+	c := &f.composer
+	turns, note := f.take()
+	f.noteDue = f.noteDue || note != c.note
+	c.note = note
+	beginsSnapshot := len(turns) == 0 && f.isUsable() && f.mayBeginSnapshot()
+	if f.noteDue || beginsSnapshot {
+		c.begin(f.cfg.Boot, &c.note)
+	} else {
+		c.begin(f.cfg.Boot, nil)
+	}
+	empty, before := len(c.buf), c.position
+	for _, t := range turns {
+		c.follow(t, now)
+	}
+	if !f.isUsable() {
+		return nil
+	}
+	if len(turns) > 0 && !c.whole {
+		err = f.measure(now) // the table may have another size
+		if err != nil {
+			return err
+		}
+	}
+	if beginsSnapshot {
+		err = f.wal.BeginFile()
+		if err != nil {
+			return err
+		}
+		c.beginSnapshot()
+		f.space.inSnapshot = 0
+	}
+	f.fill()
+	changed := len(c.buf) > empty || c.position != before || c.flags&(hasNote|ends) != 0
+	if !changed && !tick {
+		return nil
+	}
+	return f.put(changed)
+}
+
+// fill adds the changes, and the next rows of a snapshot.
+func (f *File) fill() {
+	c := &f.composer
+	c.addChanges(math.MaxUint64)
+	if c.rows == nil {
+		return
+	}
+	c.flags |= inSnapshot
+	if !f.takesRows() || !c.addRows() {
+		return
+	}
+	if f.hasTurns() {
+		c.rows = nil // they may be those of another table
+		return
+	}
+	c.endSnapshot()
+}
+
+func (f *File) takesRows() bool { return f.composer.rows != nil && f.wal.Unsynced() < mostUnflushed }
+
+// mayBeginSnapshot waits for the end of a flush, because the file changes.
+func (f *File) mayBeginSnapshot() bool { return !f.flushing && f.wantsSnapshot() }
+
+// put writes the batch that the composer has.
+func (f *File) put(changed bool) error {
+	c := &f.composer
+	err := f.reserve()
+	if err != nil {
+		return err
+	}
+	now := f.cfg.Clock()
+	data := c.finish(now)
+	err = f.wal.Write(data)
+	if err != nil {
+		return err
+	}
+	f.noteDue = false
+	f.space.add(int64(len(data)), c.flags)
+	f.written.serial = c.note.Serial
+	f.written.endsSnapshot = c.flags&ends != 0 || f.written.endsSnapshot
+	if c.flags&(continues|ends) != 0 {
+		f.written.position = c.position
+	}
+	if changed {
+		f.flushAt = min(f.flushAt, now+flushWithin)
+	}
+	f.stateMu.Lock()
+	f.state.Written = f.written.position
+	if c.flags&ends != 0 {
+		f.noteRecovery()
+	}
+	f.stateMu.Unlock()
+	return nil
+}
+
+// Due is when Write is to be called at the latest.
+func (f *File) Due() time.Duration {
+	if f.flushing {
+		return f.upkeep.at
+	}
+	return min(f.flushAt, f.upkeep.at)
+}
+
+// Flush is a flush under way.
+type Flush struct {
+	wal.Sync
+	progress
+	hasChanges bool // and not only the time
+}
+
+// BeginFlush follows each Write. If a flush is due, the caller calls its Wait, and then EndFlush.
+func (f *File) BeginFlush() (flush Flush, due bool) {
+	if f.flushing || !f.isUsable() {
+		return Flush{}, false
+	}
+	if f.wal.Unsynced() == 0 {
+		f.flushAt, f.flushNow = never, false
+		f.noteFlushed(f.written)
+		return Flush{}, false
+	}
+	now := f.cfg.Clock()
+	urgent := f.flushNow || f.written.endsSnapshot || f.wal.Unsynced() >= mostUnflushed
+	if !urgent && now < f.flushAt {
+		return Flush{}, false
+	}
+	flush = Flush{f.wal.BeginSync(), f.written, f.flushAt != never}
+	f.flushing, f.flushAt, f.flushNow = true, never, false
+	f.upkeep.flushedAt = now
+	f.setBusy(1, now)
+	return flush, true
+}
+
+// EndFlush takes the result of Wait.
+func (f *File) EndFlush(flush Flush, err error) {
+	err = cmp.Or(f.broken, err)
+	f.flushing, f.broken = false, nil
+	if err == nil {
+		err = f.wal.EndSync(flush.Sync)
+	}
+	if err == nil {
+		f.noteFlushed(flush.progress)
+		f.markChanged.CompareAndSwap(false, flush.hasChanges)
+	}
+	if err == nil && flush.endsSnapshot {
+		f.written.endsSnapshot = false
+		err = f.removeOlderFiles()
+	}
+	if err != nil {
+		f.fail(err)
+	}
+	now := f.cfg.Clock()
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	f.state.Took = now - f.busySince[1]
+	f.state.Flushes++
+	f.busySince[1] = 0
+}
+
+func (f *File) noteFlushed(p progress) {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	f.state.Flushed, f.state.Serial = p.position, p.serial
+}
+
+func (f *File) setBusy(which int, since time.Duration) {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	f.busySince[which] = since
+}
+
+// State is for cluster.Member.Stored.
+func (f *File) State(now time.Duration) cluster.DiskState {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	state := f.state
+	for _, since := range f.busySince {
+		if since != 0 {
+			state.BusyFor = max(state.BusyFor, now-since)
+		}
+	}
+	return state
+}
+
+// Close writes and flushes what is left. No flush may be under way.
+func (f *File) Close() error {
+	f.noteDue = true // for the time of the stop
+	f.Write()
+	if f.wal == nil {
+		return nil // the failure is in the log
+	}
+	return errors.Join(f.wal.SyncNow(), f.wal.Close())
+}

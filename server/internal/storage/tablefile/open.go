@@ -1,0 +1,149 @@
+package tablefile
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/system/access"
+	"github.com/stile-lock/stile/server/internal/system/disk"
+)
+
+// Home is the place of the stored table in a state directory that the node has opened.
+type Home struct {
+	StateDir string
+	Store    *fencing.Store
+	Logger   *slog.Logger
+}
+
+func dirIn(stateDir string) *dir { return &dir{Dir: wal.Dir(filepath.Join(stateDir, DirName))} }
+
+// ownFiles returns the names of the segments, and after them that of the mark.
+func ownFiles(fs wal.FS) ([]string, error) {
+	names, err := fs.List()
+	names = slices.DeleteFunc(names, func(name string) bool {
+		isSegment, _ := path.Match(wal.Pattern, name)
+		return !isSegment && name != wal.MarkName
+	})
+	slices.Sort(names)
+	return names, err
+}
+
+// Exists reports whether a state directory has files of a table.
+func Exists(stateDir string) bool {
+	names, _ := ownFiles(dirIn(stateDir)) // Open reports the error
+	return len(names) > 0
+}
+
+// Open opens the table for a node in sync mode. clock is the boot clock.
+func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
+	files := dirIn(h.StateDir)
+	cfg := Config{FS: files, Dir: string(files.Dir), Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
+	file, saved, err := Open(cfg)
+	if err == nil && h.isStale(saved) {
+		file.wal.Abandon()
+		files.closeMark()
+		err = h.removeStale()
+		if err == nil {
+			file, saved, err = Open(cfg)
+		}
+	}
+	if err != nil {
+		return nil, nil, h.explain(err)
+	}
+	err = h.Store.MarkTable()
+	if err != nil {
+		file.wal.Abandon()
+		return nil, nil, h.explain(err)
+	}
+	return newWriter(file, files), saved, nil
+}
+
+// Read returns the table for a node in another mode, nil if there is none. That node calls Remove next, because its
+// changes would make the files stale.
+func (h Home) Read() (*cluster.Saved, error) {
+	if !Exists(h.StateDir) {
+		return nil, nil
+	}
+	l := new(loader)
+	log, err := openLog(dirIn(h.StateDir), l)
+	if err != nil {
+		return nil, h.explain(err)
+	}
+	saved := l.saved(0, 0)
+	err = log.Close()
+	if err == nil && h.isStale(saved) {
+		return nil, h.explain(h.removeStale())
+	}
+	return saved, h.explain(err)
+}
+
+// Remove removes the files.
+func (h Home) Remove() error { return h.explain(removeAll(dirIn(h.StateDir))) }
+
+// isStale reports whether a release that stores no table has changed the locks since the files were written.
+func (h Home) isStale(saved *cluster.Saved) bool {
+	hasTable := saved.Position != replication.Position{}
+	return hasTable && !h.Store.TableIsMarked() && saved.Note.Epoch.Less(replication.Epoch(h.Store.Known()))
+}
+
+func (h Home) removeStale() error {
+	h.Logger.Warn("removing the stored lock table: a release that doesn't store it has run since", slog.String("dir", filepath.Join(h.StateDir, DirName)))
+	return removeAll(dirIn(h.StateDir))
+}
+
+func (h Home) explain(err error) error {
+	where := filepath.Join(h.StateDir, DirName)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrDamaged):
+		return fmt.Errorf("the lock table in %s can't be used, because %w; check the disk, run stiled --discard-log and start the node again "+
+			"while its peers run: that frees the locks which no other node has", where, err)
+	}
+	return access.InStateDir(fmt.Errorf("the lock table in %s can't be opened: %w", where, err), h.StateDir)
+}
+
+// CountLocks returns how many locks, permits and records a table has.
+func CountLocks(saved *cluster.Saved) int {
+	table := locktable.New(locktable.Config{MaxFinished: 1, MaxWaitersPerKey: 1})
+	table.Follow(0)
+	for rec := range saved.Records {
+		if rec.Kind == replication.TableChange {
+			table.Apply(0, &rec.Change)
+		}
+	}
+	return table.Grants()
+}
+
+// Discard moves the table of a stopped node into a new directory, and returns that directory.
+func Discard(stateDir string) (kept string, err error) {
+	files := dirIn(stateDir)
+	names, err := ownFiles(files)
+	if err != nil {
+		return "", err
+	}
+	kept = files.path(fmt.Sprint("discarded-", rand.Uint64()))
+	err = disk.MakeSubdir(kept)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range names {
+		err = os.Rename(files.path(name), filepath.Join(kept, name))
+		if err != nil {
+			return "", err
+		}
+	}
+	return kept, errors.Join(disk.SyncDir(kept), files.Sync())
+}

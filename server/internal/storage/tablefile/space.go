@@ -1,0 +1,213 @@
+package tablefile
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+)
+
+// These sizes are multiples of Config.Unit, which is 1 KiB in a real node.
+const (
+	// A snapshot is due after leastChanges, and after changesPerTable times the table's size.
+	leastChanges    = 4096
+	changesPerTable = 4
+
+	// margin is added to each estimate of the space for a snapshot. It is also the step in which space is reserved.
+	margin = 256
+	// mostReserved bounds the unused space, because giving it back delays a flush.
+	mostReserved = 8192
+	// leftFree is never reserved: the epoch file needs it.
+	leftFree = 64
+	// leastCapacity is what a node needs beside two and a half times its table.
+	leastCapacity = 2048
+
+	measureEvery = 64
+)
+
+// unlimited stands for the free space of a volume that doesn't tell.
+const unlimited = 1 << 60
+
+var errNoRoom = errors.New("the disk has no room for a snapshot of it")
+
+// tableSize estimates the length of a snapshot. The table counts its rows, but not their bytes.
+type tableSize struct {
+	last  replication.RowCount // in the last snapshot
+	open  replication.RowCount // in the one under way
+	since replication.RowCount // among the changes since the last one began
+	// before is since when the snapshot under way began.
+	before replication.RowCount
+}
+
+func (t *tableSize) beginSnapshot() { t.open, t.before = replication.RowCount{}, t.since }
+
+func (t *tableSize) endSnapshot() {
+	t.last = t.open
+	t.since = replication.RowCount{Rows: t.since.Rows - t.before.Rows, Bytes: t.since.Bytes - t.before.Bytes}
+}
+
+func (t *tableSize) load(l *loader) {
+	l.sections(func(kind byte, records []byte, _ time.Duration) bool {
+		if kind == rowsSection {
+			t.last.Add(records)
+		} else {
+			t.since.Add(records)
+		}
+		return true
+	})
+}
+
+// usualRow is the length of a row of a table that came from another node, before any was written.
+const usualRow = 64
+
+func (t *tableSize) bytesOf(rows, finished int) int64 {
+	known := t.last.Rows + t.since.Rows
+	average := max(t.last.Average(), t.since.Average())
+	bytes := min(rows*average, t.last.Bytes+t.since.Bytes)
+	if rows > known {
+		bytes += (rows - known) * max(average, t.open.Average(), usualRow)
+	}
+	return int64(bytes + finished*replication.FinishedRow)
+}
+
+// space is what a File knows of its volume.
+type space struct {
+	used       int64 // by the batches since the last whole snapshot began
+	inSnapshot int64 // by those of the snapshot under way
+
+	measurement
+	sinceMeasured int64
+	locks         int
+	removed       wal.RemovedFiles
+}
+
+// measurement has sizes in bytes.
+type measurement struct {
+	table    int64 // of its snapshot
+	inFiles  int64
+	returns  int64 // to the free space, from files that were removed
+	free     int64
+	ofVolume int64 // 0: it doesn't tell
+}
+
+func (s *space) add(bytes int64, f flags) {
+	s.used += bytes
+	s.inSnapshot += bytes
+	s.sinceMeasured += bytes
+	if f&ends != 0 {
+		s.used = s.inSnapshot
+	}
+}
+
+func (s *space) isOutdated(unit int64) bool { return s.sinceMeasured >= measureEvery*unit }
+
+// capacity is how much the files could take.
+func (m *measurement) capacity() int64 { return m.inFiles + m.returns + m.free }
+
+// forSnapshot is the space in which the next snapshot fits with the changes meanwhile.
+func (f *File) forSnapshot() int64 { return f.space.table*5/4 + margin*f.cfg.Unit }
+
+// room is the space that the next batches can take.
+func (f *File) room() int64 { return f.wal.Unused() + f.space.free }
+
+// snapshotFits is true with less than forSnapshot, so that a snapshot which is due because of the space can still be written.
+func (f *File) snapshotFits() bool { return f.room() >= f.space.table*9/8+leftFree*f.cfg.Unit }
+
+func (f *File) wantsSnapshot() bool {
+	c, s, unit := &f.composer, &f.space, f.cfg.Unit
+	if c.log == nil || c.rows != nil || f.written.endsSnapshot {
+		return false
+	}
+	obsolete := s.used - s.table
+	tight := f.room()+s.returns < f.forSnapshot() && obsolete >= max(s.table/8, margin*unit/2)
+	due := !c.whole || tight || obsolete >= max(leastChanges*unit, changesPerTable*s.table)
+	return due && f.snapshotFits()
+}
+
+// measure looks at the table and the volume. It returns errNoRoom if the files can't go on.
+func (f *File) measure(now time.Duration) error {
+	s, table, unit := &f.space, f.composer.table, f.cfg.Unit
+	locks, waiters, finished := 0, 0, 0
+	count := func(shard *locktable.Shard) {
+		locks += shard.Grants()
+		waiters += shard.Waiting()
+		finished += shard.Finished()
+	}
+	for i := range table.Shards() {
+		table.With(i, count)
+	}
+	s.sinceMeasured, s.locks = 0, locks
+	s.table = f.composer.sizes.bytesOf(locks+waiters, finished)
+	if f.wal != nil {
+		s.inFiles = f.wal.Size()
+	}
+	s.free, s.ofVolume = f.cfg.Space()
+	if s.ofVolume == 0 {
+		s.free = unlimited
+	}
+	s.returns = s.removed.Measure(now, s.inFiles, s.free)
+
+	f.stateMu.Lock()
+	needed := s.table*5/2 + leastCapacity*unit
+	if f.state.Short {
+		needed += needed / 16 // or the state would change with each lock
+	}
+	f.state.Short, f.measured = s.capacity() < needed, s.measurement
+	f.stateMu.Unlock()
+	if f.isStuck() {
+		return errNoRoom
+	}
+	return nil
+}
+
+// isStuck reports whether only a snapshot could help, and none fits. The files then stop before the volume is full, so
+// that there is room once the table has shrunk.
+func (f *File) isStuck() bool {
+	c := &f.composer
+	if f.wal == nil || c.log == nil || c.rows != nil || f.written.endsSnapshot || f.space.returns > 0 || f.snapshotFits() {
+		return false
+	}
+	return !c.whole || f.room() < 2*leftFree*f.cfg.Unit
+}
+
+// reserve writes the next piece of the space for a snapshot ahead.
+func (f *File) reserve() error {
+	s, unit := &f.space, f.cfg.Unit
+	step := min(margin*unit, s.free-leftFree*unit)
+	wanted := min(f.forSnapshot()+margin*unit, mostReserved*unit)
+	if f.wal.Unused() >= wanted || step < 4*unit {
+		return nil
+	}
+	s.free -= step
+	return f.wal.Reserve(step)
+}
+
+// Filler names what has taken most of the volume.
+func (f *File) Filler() string {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	return f.measured.filler()
+}
+
+func (m *measurement) filler() string {
+	if m.ofVolume-m.capacity() > m.capacity() {
+		return "other files"
+	}
+	return "the locks"
+}
+
+func (m *measurement) problems(dir string, short bool) []string {
+	sizes := fmt.Sprintf("the lock table in %s takes %d MiB, and %d MiB are left for it; %s fill the volume of %d MiB",
+		dir, m.table>>20, m.capacity()>>20, m.filler(), m.ofVolume>>20)
+	switch {
+	case short:
+		return []string{"the disk is too full for new locks, which are refused unless another node has space: " + sizes +
+			"; enlarge the volume, remove other files, or release locks"}
+	case m.table*7/2 > m.capacity() || m.capacity() < min(32<<20, m.ofVolume/2):
+		return []string{"the disk is filling up: " + sizes + "; enlarge the volume before new locks are refused"}
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package tablefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+	"github.com/stile-lock/stile/server/internal/system/access"
+)
+
+const (
+	upkeepEvery = time.Second
+	// flushClockEvery is how often the table's clock is flushed while locks are held and nothing changes.
+	flushClockEvery = 30 * time.Second
+)
+
+// upkeep is the state of what a File does every second.
+type upkeep struct {
+	at        time.Duration // when it is due
+	flushedAt time.Duration
+	refused   bool // the refusal of a removal is in the log
+}
+
+// keepUp does what is due, and reports whether the time is to be written.
+func (f *File) keepUp(now time.Duration) (tick bool, err error) {
+	u := &f.upkeep
+	if now < u.at {
+		if f.isUsable() && f.space.isOutdated(f.cfg.Unit) {
+			return false, f.measure(now)
+		}
+		return false, nil
+	}
+	u.at = now + upkeepEvery
+	if f.wal == nil {
+		return false, f.reopen(now)
+	}
+	if f.broken != nil {
+		return false, nil
+	}
+	err = errors.Join(f.wal.Check(), f.wal.RemoveObsolete(), f.measure(now))
+	if err != nil {
+		return false, err
+	}
+	f.logRefusal()
+	c := &f.composer
+	running := c.log != nil && c.whole
+	if running && f.space.locks > 0 && now-u.flushedAt >= flushClockEvery {
+		f.flushNow = true
+	}
+	return running && (f.space.locks > 0 || c.note.Timed), nil
+}
+
+func (f *File) removeOlderFiles() error {
+	f.space.sinceMeasured = 1 << 62
+	return f.wal.RemoveOlderFiles()
+}
+
+func (f *File) logRefusal() {
+	refusal := f.wal.Refusal()
+	if refusal != nil && !f.upkeep.refused {
+		f.cfg.Logger.Warn("an old file of the lock table can't be removed", slog.Any("error", refusal),
+			slog.String("hint", "the node tries again every second; keep virus scanners and backup programs away from the state directory"))
+	}
+	f.upkeep.refused = refusal != nil
+}
+
+// fail gives the files up. Nobody knows what they have now, and a second flush may succeed without having written anything.
+func (f *File) fail(err error) {
+	f.composer.loseTrack()
+	f.noteDue, f.flushAt = true, never
+	f.stateMu.Lock()
+	f.written = progress{position: f.state.Flushed, serial: f.state.Serial}
+	f.state.Written = f.state.Flushed
+	first := f.failure == nil
+	f.failure, f.state.Failed = err, true
+	f.stateMu.Unlock()
+	if first {
+		f.cfg.Logger.Error("the lock table can't be stored: trying again every second", slog.Any("error", err))
+	}
+	switch {
+	case f.flushing:
+		f.broken = err // EndFlush closes the file
+	case f.wal != nil:
+		f.space.inFiles = f.wal.Size()
+		f.wal.Abandon()
+		f.wal = nil
+	}
+}
+
+// noteRecovery is called with stateMu held, when the files have the whole table.
+func (f *File) noteRecovery() {
+	if f.failure != nil {
+		f.failure, f.state.Failed = nil, false
+		f.cfg.Logger.Info("the lock table is stored again")
+	}
+}
+
+// reopen begins a new attempt after a failure. The table is in memory, so files that have lost data can go.
+func (f *File) reopen(now time.Duration) error {
+	err := f.measure(now)
+	if err != nil {
+		return err
+	}
+	l := new(loader)
+	log, err := openLog(f.cfg.FS, l)
+	if errors.Is(err, ErrDamaged) {
+		l = new(loader)
+		err = removeAll(f.cfg.FS)
+		if err == nil {
+			log, err = openLog(f.cfg.FS, l)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	f.wal, f.composer.hadTable = log, l.table != nil
+	if f.composer.log == nil { // the snapshot follows when the node has a current table
+		f.stateMu.Lock()
+		f.noteRecovery()
+		f.stateMu.Unlock()
+	}
+	return f.measure(now)
+}
+
+// removeAll removes the oldest file first, and the mark last. What is left in between counts as damaged, or is whole.
+func removeAll(fs wal.FS) error {
+	names, err := ownFiles(fs)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	for _, name := range names {
+		err = fs.Remove(name)
+		if err != nil {
+			return err
+		}
+	}
+	return fs.Sync()
+}
+
+// Problems returns what operators should know of the disk.
+func (f *File) Problems() []string {
+	f.stateMu.Lock()
+	defer f.stateMu.Unlock()
+	all := f.measured.problems(f.cfg.Dir, f.state.Short)
+	if f.failure != nil {
+		remedy := cmp.Or(access.StateDirAdvice(f.failure, f.cfg.Dir), "check the disk of "+f.cfg.Dir+", and its free space")
+		all = append(all, fmt.Sprintf("the lock table can't be stored: %v; %s", f.failure, remedy))
+	}
+	return all
+}

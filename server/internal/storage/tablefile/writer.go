@@ -1,0 +1,107 @@
+package tablefile
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/storage/wal"
+)
+
+// Writer runs a File with two goroutines. While one waits for a flush, the other one writes, so that the answer to a
+// release doesn't wait for the flush of a grant.
+type Writer struct {
+	*File
+	files *dir
+
+	kicked chan struct{}
+
+	mu      sync.Mutex // held while a goroutine uses the File
+	timer   *time.Timer
+	armedAt time.Duration
+}
+
+func newWriter(file *File, files *dir) *Writer {
+	return &Writer{File: file, files: files, kicked: make(chan struct{}, 1)}
+}
+
+// Kick reports that the log of changes has grown. It does not block.
+func (w *Writer) Kick() {
+	select {
+	case w.kicked <- struct{}{}:
+	default:
+	}
+}
+
+// Run works until quit is closed, and then closes the files. progressed is called when the State may have changed.
+func (w *Writer) Run(quit <-chan struct{}, progressed func()) {
+	w.timer = time.AfterFunc(0, w.Kick)
+	defer w.timer.Stop()
+	var all sync.WaitGroup
+	all.Go(func() { w.work(quit, progressed) })
+	all.Go(func() { w.work(quit, progressed) })
+	all.Go(func() { w.syncMark(quit) })
+	all.Wait()
+	err := w.Close()
+	if err != nil {
+		w.cfg.Logger.Error("the lock table can't be closed", slog.Any("error", err))
+	}
+	w.files.closeMark()
+}
+
+func (w *Writer) work(quit <-chan struct{}, progressed func()) {
+	for {
+		select {
+		case <-quit:
+			return
+		case <-w.kicked:
+		}
+		if w.step(progressed) {
+			w.Kick()
+		}
+	}
+}
+
+// step writes a batch, and flushes if that is due. It reports whether more may be due.
+func (w *Writer) step(progressed func()) (more bool) {
+	w.mu.Lock()
+	more = w.Write()
+	flush, due := w.BeginFlush()
+	w.arm()
+	w.mu.Unlock()
+	progressed()
+	if !due {
+		return more
+	}
+	err := flush.Wait()
+	w.mu.Lock()
+	w.EndFlush(flush, err)
+	w.mu.Unlock()
+	progressed()
+	return true
+}
+
+// arm moves the timer only forward, which is rare. If it fires too early, the next step finds nothing to do.
+func (w *Writer) arm() {
+	now, due := w.cfg.Clock(), w.Due()
+	if due < w.armedAt || w.armedAt <= now {
+		w.armedAt = due
+		w.timer.Reset(due - now)
+	}
+}
+
+// syncMark bounds how far the mark is behind after a power cut. Beside the writes it does not delay them.
+func (w *Writer) syncMark(quit <-chan struct{}) {
+	tick := time.NewTicker(upkeepEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-quit:
+			return
+		case <-tick.C:
+		}
+		if w.markChanged.Swap(false) {
+			_ = w.files.syncData(wal.MarkName) // an older mark is true too, and writes notice a failing disk
+		}
+	}
+}
