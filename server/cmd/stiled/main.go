@@ -23,6 +23,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/crash"
 	"github.com/stile-lock/stile/server/internal/system/journal"
 	"github.com/stile-lock/stile/server/internal/system/logqueue"
@@ -123,7 +124,7 @@ func logger(cfg *config.Config, w, stderr io.Writer) *slog.Logger {
 
 // statusOf returns the exit status for an error after the settings were read.
 func statusOf(err error) int {
-	if errors.Is(err, raftlog.ErrSettings) || errors.As(err, new(*versions.LaterError)) {
+	if errors.Is(err, raftlog.ErrSettings) || errors.Is(err, tablefile.ErrLater) || errors.As(err, new(*versions.LaterError)) {
 		return exitUsage
 	}
 	return exitFailure

@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/access"
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
@@ -18,6 +19,9 @@ import (
 const discarded = `%s
 Start the node. If its cluster has an active node, it gets the locks from there.
 If no node has a log, all locks are free.`
+
+const discardedTable = `Moved the lock table to %s. Keep that directory until the node is ready again.
+Start the node while its peers run, and it gets the locks from them. The locks that no other node has are free.`
 
 const forced = `This node will found a new cluster with the locks in its log, which ends at position %s.
 Later grants, renewals and releases are lost: a client may hold a lock that the new cluster takes for free.
@@ -33,7 +37,7 @@ const skippedEpochs = 50
 // repair runs --discard-log or --force-new-cluster, and returns what to tell the operator.
 func repair(cfg *config.Config) (string, error) {
 	noLog := fmt.Errorf("state directory %s has no log: give the node's --config or --state-dir, and run this as the node's user", cfg.StateDir)
-	if !fencing.HasEpoch(cfg.StateDir) && !raftlog.Exists(cfg.StateDir) {
+	if !fencing.HasEpoch(cfg.StateDir) && !raftlog.Exists(cfg.StateDir) && !tablefile.Exists(cfg.StateDir) {
 		return "", noLog // and nothing is created in a wrong directory
 	}
 	err := becomeUserOfNode(cfg.StateDir)
@@ -45,6 +49,10 @@ func repair(cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer store.Close()
+	if cfg.DiscardLog && tablefile.Exists(cfg.StateDir) && !raftlog.Exists(cfg.StateDir) {
+		kept, err := tablefile.Discard(cfg.StateDir)
+		return fmt.Sprintf(discardedTable, kept), access.InStateDir(err, cfg.StateDir)
+	}
 	if !raftlog.Existed(cfg.StateDir) {
 		return "", noLog
 	}
@@ -83,7 +91,7 @@ func skipEpochs(store *fencing.Store, repeated bool) error {
 // becomeUserOfNode makes a process of root go on as the user whose node has the state directory.
 func becomeUserOfNode(stateDir string) error {
 	// A node of root gives its files to the directory's owner, who need not be able to reach them.
-	if disk.OnlyRootCanUse(stateDir, "log", "wal") {
+	if disk.OnlyRootCanUse(stateDir, "log", "wal", tablefile.DirName) {
 		return nil
 	}
 	// A node has created that file, so it belongs to the node's user.

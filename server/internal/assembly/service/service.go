@@ -33,6 +33,8 @@ type Host struct {
 	Opened func(*fencing.Store) error
 	// Listener takes the place of the port of --listen. The service closes it, also if it fails to start.
 	Listener net.Listener
+	// Forgets keeps a node in sync mode from storing its locks, so that a test can begin anew with a restart.
+	Forgets bool
 	// Clock and Dial are those of node.RuntimeConfig.
 	Clock func() time.Duration
 	Dial  func(ctx context.Context, addr string) (net.Conn, error)

@@ -36,16 +36,18 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 		}
 		s.atClose(func() { rc.Audit.Close(auditAtExit) })
 	}
-	if cfg.Replication == "quorum" {
-		var err error
-		if rc.Quorum, err = node.OpenQuorumLog(cfg, log); err != nil {
+	isQuorum := cfg.Replication == "quorum"
+	if !isQuorum {
+		if err := refuseRaftLog(cfg.StateDir); err != nil {
 			return err
 		}
-	} else if err := raftlog.RefuseLater(cfg.StateDir); err != nil {
+	}
+	err := s.openTable(&rc, host.Forgets)
+	if err == nil && isQuorum {
+		rc.Quorum, err = node.OpenQuorumLog(cfg, log)
+	}
+	if err != nil {
 		return err
-	} else if raftlog.Exists(cfg.StateDir) {
-		return fmt.Errorf("%w: state directory %s has the locks of quorum mode, which this node would grant again: "+
-			"set --replication quorum, or run stiled --discard-log to leave that mode", raftlog.ErrSettings, cfg.StateDir)
 	}
 	s.runtime = node.NewRuntime(rc)
 	s.atClose(s.runtime.Close)
@@ -53,6 +55,16 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 		return s.awaitActive()
 	}
 	return nil
+}
+
+// refuseRaftLog is for a node that is not in quorum mode.
+func refuseRaftLog(stateDir string) error {
+	err := raftlog.RefuseLater(stateDir)
+	if err != nil || !raftlog.Exists(stateDir) {
+		return err
+	}
+	return fmt.Errorf("%w: state directory %s has the locks of quorum mode, which this node would grant again: "+
+		"set --replication quorum, or run stiled --discard-log to leave that mode", raftlog.ErrSettings, stateDir)
 }
 
 // awaitActive returns when a node without peers is active, which takes a saved epoch.

@@ -127,7 +127,7 @@ func (s *Server) launch(which ...int) error {
 		s.addrs[i] = l.Addr().String() // a port 0 of the flags is known now
 		began := time.Now()
 		hosts = append(hosts, service.Host{
-			Listener: l, Dial: s.network.Dial,
+			Listener: l, Dial: s.network.Dial, Forgets: true,
 			Clock: func() time.Duration { return time.Since(began) + time.Hour },
 			Opened: func(store *fencing.Store) error {
 				s.stores[i] = store

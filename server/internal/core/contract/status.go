@@ -37,7 +37,7 @@ type Status struct {
 	Compacting bool         `json:"compacting,omitempty"` // quorum mode: it writes a snapshot into the log
 	Peers      []PeerStatus `json:"peers"`
 
-	// Isolated: the node has restarted, has become active with an empty lock table, and has reached no
+	// Isolated: the node has restarted, has become active without a current lock table, and has reached no
 	// peer yet. It can't tell whether another node is active.
 	Isolated bool `json:"-"`
 

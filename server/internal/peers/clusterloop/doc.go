@@ -7,6 +7,7 @@
 //   - loop.go: the loop, what is posted to it, and its end
 //   - standstill.go: whether the loop still runs
 //   - environment.go, quorum.go: what the member does through the loop
+//   - tablefile.go: the stored table of sync mode
 //   - links.go: the events of the links with the peers
 //   - settings.go: the settings that are compared in a handshake, and a handshake that fails after a reload
 //   - peeraddresses.go: the file with the peers' last IP addresses

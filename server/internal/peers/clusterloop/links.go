@@ -54,7 +54,7 @@ func (l *Loop) newMesh() *transport.Mesh {
 		Self: l.self.ID, Incarnation: l.incarnation, List: l.peers.String(),
 		Secret: l.cfg.ClusterSecret, LocalIP: loopbackOf(l.cfg.Addr), Dial: l.cfg.Dial,
 		Next: l.nextFrame, Hello: l.hello,
-		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.runningVersion,
+		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.runningVersion, Stores: l.Stores(),
 		Settings:         func() string { return encodeSettings(sharedSettings(l.cfg.Config)) },
 		HandshakeTimeout: l.cfg.FailureTimeout, Log: l.cfg.Log,
 	}
@@ -91,8 +91,13 @@ func (l *Loop) hostOf(id uint8) (host string, ok bool) {
 // PeerConnected reports whether a peer has ever connected to this node.
 func (l *Loop) PeerConnected() bool { return l.links.dialed.Load() }
 
-// KickAll tells the writers of the links that the log of changes has grown. It does not block.
-func (l *Loop) KickAll() { l.member.KickAll() }
+// KickAll tells the writers of the links and of the table that the log of changes has grown. It does not block.
+func (l *Loop) KickAll() {
+	l.member.KickAll()
+	if l.cfg.Table != nil {
+		l.cfg.Table.Kick()
+	}
+}
 
 // hello returns the first message of a new link.
 func (l *Loop) hello() (hello []byte) {
@@ -175,6 +180,9 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 	link.release, link.speaks = e.Release, e.MaxVersion
 	l.noteWrongVersion(id, nil)
 	l.member.Introduce(id, e.MaxVersion)
+	if l.priority != nil {
+		l.priority.IntroduceStanding(id, e.Stores)
+	}
 	err := l.member.LinkUp(now, id, true, e.Gen, e.Hello)
 	if err != nil {
 		l.noteDialFailure(transport.Event{Peer: id, Incompatible: true, Err: &peererr.Error{ID: id, Addr: l.member.Addr(id), Err: err}})

@@ -44,6 +44,7 @@ type Loop struct {
 	posts     chan func(now time.Duration)
 	frames    chan func(now time.Duration) // of the stream; posts come first
 	wake      chan struct{}                // the member is to be called soon
+	stored    chan struct{}                // the table's files have made progress
 	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
 
 	failed   chan error
@@ -59,6 +60,8 @@ type Loop struct {
 	// As the node was last told. Only the loop uses them.
 	role      contract.Role
 	otherTerm replication.Epoch
+
+	kickedAt replication.Position // see tick
 }
 
 // run is the only goroutine that calls the member.
@@ -66,7 +69,7 @@ func (l *Loop) run() {
 	defer close(l.ended)
 	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
 	defer ticker.Stop()
-	tick := l.member.Tick
+	tick, stored := l.tick, l.passOnStored
 	l.pass(tick)
 	for {
 		select {
@@ -82,6 +85,8 @@ func (l *Loop) run() {
 				l.pass(<-l.posts)
 			}
 			l.pass(f)
+		case <-l.stored:
+			l.pass(stored)
 		case <-l.wake:
 			runtime.Gosched() // connections that have requests ready share the next entry of the log
 			l.pass(tick)

@@ -62,12 +62,14 @@ func (d diskEvents) Measured(space raftlog.Space) {
 	l.post(func(now time.Duration) { l.quorum.SetSpace(now, taken, free) })
 }
 
-// passOnSpace has new locks refused while no majority has disk space for them.
+// passOnSpace has new locks refused while there is no disk space for them.
 func (l *Loop) passOnSpace() {
-	if l.quorum == nil {
-		return
-	}
 	switch {
+	case l.cfg.Table != nil && l.priority.LacksSpace():
+		l.admission.SetDiskFull(true, l.cfg.Table.Filler())
+	case l.cfg.Table != nil:
+		l.admission.SetDiskFull(false, "")
+	case l.quorum == nil:
 	case !l.quorum.MajorityLacksSpace():
 		l.admission.SetDiskFull(false, "")
 	case l.quorum.ShortOfSpace():

@@ -19,6 +19,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
@@ -28,6 +29,8 @@ type Config struct {
 	*config.Config
 	MaxVersion int          // the highest cluster version that the node speaks
 	RaftLog    *raftlog.Log // nil without a quorum
+	Table      *tablefile.Writer
+	Saved      *cluster.Saved
 
 	Addr  net.Addr
 	Store *fencing.Store
@@ -51,6 +54,9 @@ type Node interface {
 	Committed(pos uint64)
 	Abandon()
 	Reset()
+
+	// Written is that of cluster.Environment.
+	Written(pos uint64)
 
 	// Passed tells when the member has last looked at the clock.
 	Passed(at time.Duration)
@@ -76,7 +82,7 @@ func New(cfg Config) *Loop {
 	cfg.Config = new(*cfg.Config) // some settings are changed below
 	l := &Loop{
 		cfg: cfg, incarnation: rand.Uint64() | 1,
-		posts: make(chan func(time.Duration), maxPosted), frames: make(chan func(time.Duration)), wake: make(chan struct{}, 1),
+		posts: make(chan func(time.Duration), maxPosted), frames: make(chan func(time.Duration)), wake: make(chan struct{}, 1), stored: make(chan struct{}, 1),
 		mayEnd: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}), failed: make(chan error, 1),
 	}
 	if cfg.Self < 0 {
@@ -98,7 +104,7 @@ func (l *Loop) Settings() *config.Config { return l.cfg.Config }
 // Self is the id of this node.
 func (l *Loop) Self() uint8 { return l.self.ID }
 
-// Alone reports whether no other node can join, and no log of changes is kept.
+// Alone reports whether no other node can join, and there is no Raft log.
 func (l *Loop) Alone() bool { return l.cfg.Self < 0 && l.cfg.RaftLog == nil }
 
 // Clock is the monotonic clock of the loop.
@@ -116,7 +122,7 @@ func (l *Loop) Start(node Node, admission *admit.Node) {
 		l.startQuorum(env, now)
 		l.member = l.quorum
 	} else {
-		l.priority = cluster.New(l.memberConfig(), env, env, now)
+		l.startPriority(env, now)
 		l.member = l.priority
 	}
 	l.passOnVersion()

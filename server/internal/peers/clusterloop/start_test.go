@@ -67,6 +67,7 @@ const limitReached = "a limit of the node is reached"
 
 func (n *emptyNode) SetLog(*replication.Log)                 {}
 func (n *emptyNode) Committed(uint64)                        {}
+func (n *emptyNode) Written(uint64)                          {}
 func (n *emptyNode) Abandon()                                {}
 func (n *emptyNode) Reset()                                  {}
 func (n *emptyNode) SetCutOff(bool)                          {}

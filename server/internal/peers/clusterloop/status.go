@@ -40,5 +40,8 @@ func (l *Loop) problems(knownEpoch uint32) []string {
 	if l.writer != nil {
 		all = append(all, l.writer.Problems(l.quorum.ShortOfSpace(), l.quorum.Fill())...)
 	}
+	if l.cfg.Table != nil {
+		all = append(all, l.cfg.Table.Problems()...)
+	}
 	return append(all, l.clockProblems(knownEpoch)...)
 }

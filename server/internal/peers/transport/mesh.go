@@ -78,6 +78,9 @@ type Config struct {
 	// cluster version has. It is called by several goroutines, right before sending.
 	Hello func() []byte
 
+	// Stores tells the peers that this node stores its table in sync mode, and reads the messages for that.
+	Stores bool
+
 	// Release names this build. MaxVersion is the highest cluster version that this node allows;
 	// 0 is the oldest. Version, if not nil, returns the cluster version, for any goroutine: a peer
 	// that can't speak it gets no connection.
@@ -138,7 +141,8 @@ type Event struct {
 	Gen   uint64 // the number of the connection; a later one has a greater number
 	Hello []byte // OutUp, InUp: from the peer
 
-	// On OutUp: the peer's Config.Release and Config.MaxVersion.
+	// On OutUp: the peer's Config.Stores, Config.Release and Config.MaxVersion.
+	Stores     bool
 	Release    string
 	MaxVersion int
 

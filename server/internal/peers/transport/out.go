@@ -147,7 +147,7 @@ func (m *Mesh) runOut(o *out) {
 	}
 	m.mu.Unlock()
 	m.linked[o.peer].Store(true)
-	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: theirs.hello, Release: theirs.release, MaxVersion: theirs.speaks, Settings: theirs.settings})
+	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: theirs.hello, Stores: theirs.stores, Release: theirs.release, MaxVersion: theirs.speaks, Settings: theirs.settings})
 
 	var others sync.WaitGroup
 	others.Go(func() { m.endOut(o, o.write(nc, m.writeTimeout)) })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,17 +25,21 @@ const maxRelease = 64
 // settingsField begins the field of an introduction that has Config.Settings.
 const settingsField = "settings="
 
+// storesField follows the settings if Config.Stores is set.
+const storesField = "stores"
+
 // introduction is what a node says of its versions and its settings.
 type introduction struct {
 	speaks   int // the highest cluster version that it allows
 	needs    int // the cluster version as it knows it
 	release  string
 	settings string
+	stores   bool
 }
 
 // introduction returns this node's.
 func (m *Mesh) introduction() introduction {
-	own := introduction{speaks: cmp.Or(m.cfg.MaxVersion, versions.Oldest), needs: versions.Oldest, release: cmp.Or(m.cfg.Release, "unknown")}
+	own := introduction{speaks: cmp.Or(m.cfg.MaxVersion, versions.Oldest), needs: versions.Oldest, release: cmp.Or(m.cfg.Release, "unknown"), stores: m.cfg.Stores}
 	if m.cfg.Version != nil {
 		own.needs = m.cfg.Version()
 	}
@@ -51,7 +56,11 @@ func (i introduction) encode() []byte {
 		}
 		return r
 	}, i.release)
-	return fmt.Appendf(nil, "%d %d %.*s %s%s", i.speaks, i.needs, maxRelease, release, settingsField, i.settings)
+	text := fmt.Appendf(nil, "%d %d %.*s %s%s", i.speaks, i.needs, maxRelease, release, settingsField, i.settings)
+	if i.stores {
+		text = append(text, " "+storesField...)
+	}
+	return text
 }
 
 func notPrintable(r rune) bool { return r <= ' ' || r > '~' }
@@ -66,7 +75,7 @@ var (
 
 // parseIntroduction ignores further fields, which a later release may add.
 func parseIntroduction(text []byte) (introduction, error) {
-	f := strings.SplitN(string(text), " ", 5)
+	f := strings.Split(string(text), " ")
 	if len(f) < 3 {
 		return introduction{}, errIntroduction
 	}
@@ -81,7 +90,7 @@ func parseIntroduction(text []byte) (introduction, error) {
 		release == "" || len(release) > maxRelease || strings.ContainsFunc(release, notPrintable) {
 		return introduction{}, errIntroduction
 	}
-	return introduction{speaks: int(speaks), needs: int(needs), release: release, settings: f[3][len(settingsField):]}, nil
+	return introduction{speaks: int(speaks), needs: int(needs), release: release, settings: f[3][len(settingsField):], stores: slices.Contains(f[4:], storesField)}, nil
 }
 
 // tooOld returns an error if one of two nodes can't speak the cluster version of the other one.

@@ -92,15 +92,12 @@ func (h *health) findings() (all []finding) {
 	return all
 }
 
-// What is lost in sync mode without a standby that confirms.
-const (
-	noPeers    = "--peers has no other node to replicate to: locks are lost if this node fails"
-	noneInSync = "no standby is in sync: recent grants are lost if this node fails"
-)
+// noneInSync is the problem of sync mode without a standby that confirms.
+const noneInSync = "no standby is in sync: only this node has the recent grants"
 
 // isolated is for contract.Status.Isolated. A rolling restart that went on could stop the only node
 // that has the locks.
-const isolated = "active with an empty lock table, and has reached no peer since its start: another node may be active too"
+const isolated = "active, and has reached no peer since its start: it may lack locks, and another node may be active too"
 
 func (h *health) ofCluster() (all []finding) {
 	c := &h.cluster
@@ -114,8 +111,7 @@ func (h *health) ofCluster() (all []finding) {
 		return f
 	}
 	switch {
-	case serves && c.Sync && len(c.Peers) == 0:
-		all = append(all, finding{problem: noPeers})
+	case serves && len(c.Peers) == 0:
 	case h.isAlone() && c.Sync:
 		all = append(all, finding{problem: noneInSync + "; " + alone})
 	case h.isAlone():
@@ -151,6 +147,9 @@ func (h *health) ofCluster() (all []finding) {
 		f := finding{problem: cannot + ", so it can't become active: see its log"}
 		if c.Role == contract.Active.String() && c.Mode != contract.Refuse.String() {
 			f.problem = cannot + ", so it stops serving when its fencing tokens run out: see its log"
+			if c.Sync {
+				f.problem = cannot + ": see its log"
+			}
 		}
 		if !serves { // an active node serves on
 			f.unready = cannot + ", so it can't become active"
@@ -193,9 +192,7 @@ func (h *health) ready(all []finding) (text string, ready bool) {
 		return "not ready: " + strings.Join(why, "; "), false
 	case c.Mode == contract.Redirect.String():
 		return fmt.Sprintf("ok: standby, node %d is active", c.Active), true
-	case c.Sync && len(c.Peers) == 0:
-		return "ok: active, but " + noPeers, true
-	case c.Sync && len(c.InSync) == 0:
+	case c.Sync && len(c.Peers) > 0 && len(c.InSync) == 0:
 		return "ok: active, but " + noneInSync, true
 	}
 	return "ok: active", true

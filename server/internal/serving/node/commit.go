@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,7 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
-// In sync mode an answer that tells of a change leaves when the standbys have that
+// In sync mode an answer that tells of a change leaves when the disk and the standbys have that
 // change. The answers of a connection stay in one buffer and in order: later ones leave
 // after it.
 
@@ -18,13 +19,24 @@ import (
 type commits struct {
 	log        atomic.Pointer[replication.Log] // of the changes; nil: this node is not active
 	pos        atomic.Uint64                   // in that log, up to which answers may be sent
+	written    atomic.Uint64                   // likewise for the answers to releases, if flush is set
+	flush      func()                          // Cluster.Flush
 	progressed signal                          // log or pos has changed
 
 	mu       sync.Mutex
 	awaiting []*conn // with answers that wait
+
+	answered toFlush // of sendCommitted, which allocates nothing by it
 }
 
 func (c *commits) position() uint64 { return c.pos.Load() }
+
+// hurry says that somebody waits for the changes so far.
+func (c *commits) hurry() {
+	if c.flush != nil {
+		c.flush()
+	}
+}
 
 func (c *commits) advance(pos uint64) {
 	c.pos.Store(pos)
@@ -43,6 +55,7 @@ func (c *commits) backlog() uint64 {
 
 // waitFor reports false if ctx ends before the position is committed.
 func (c *commits) waitFor(ctx context.Context, pos uint64) bool {
+	c.hurry()
 	for progressed := c.progressed.next(); c.position() < pos; progressed = c.progressed.next() {
 		select {
 		case <-ctx.Done():
@@ -80,11 +93,11 @@ func (c *commits) await(waiting *conn) {
 	c.mu.Unlock()
 }
 
-// takeAwaiting returns the connections that are listed, and empties the list.
-func (c *commits) takeAwaiting() []*conn {
+// takeAwaiting returns the connections that are listed, and begins a new list in the empty slice.
+func (c *commits) takeAwaiting(empty []*conn) []*conn {
 	c.mu.Lock()
 	conns := c.awaiting
-	c.awaiting = nil
+	c.awaiting = empty
 	c.mu.Unlock()
 	for _, waiting := range conns {
 		waiting.out.mu.Lock()
@@ -95,28 +108,42 @@ func (c *commits) takeAwaiting() []*conn {
 }
 
 // uncommitted says that out.buf[start:] waits for the change at a position of the log.
-// The positions in a connection's list rise.
 type uncommitted struct {
 	start int
 	pos   uint64
+	lazy  bool // it needs no flush
+}
+
+// has reports whether the answers need not wait any longer.
+func (c *commits) has(u uncommitted) bool {
+	return u.pos <= c.pos.Load() || u.lazy && u.pos <= c.written.Load()
 }
 
 // awaitCommit has the line that is about to be appended wait for a change. Called with
 // o.mu held.
-func (o *outbound) awaitCommit(pos uint64) {
-	last := len(o.uncommitted) - 1
-	if pos > o.c.n.commits.position() && (last < 0 || o.uncommitted[last].pos < pos) {
-		o.uncommitted = append(o.uncommitted, uncommitted{len(o.buf), pos})
+func (o *outbound) awaitCommit(pos uint64, lazy bool) {
+	commits, u := &o.c.n.commits, uncommitted{len(o.buf), pos, lazy}
+	if commits.has(u) {
+		return
 	}
+	if last := len(o.uncommitted) - 1; last >= 0 && o.uncommitted[last].pos >= pos && (lazy || !o.uncommitted[last].lazy) {
+		return // it waits behind an answer that needs as much
+	}
+	o.uncommitted = append(o.uncommitted, u)
+	o.needsFlush = o.needsFlush || !lazy
 }
 
 // committed returns how much of buf may be written. If that is not all, Committed flushes
 // the connection later. Called with o.mu held.
 func (o *outbound) committed() int {
 	n := o.c.n
+	if o.needsFlush {
+		o.needsFlush = false
+		n.commits.hurry() // only now, so that one flush has all requests that were read together
+	}
 	for {
-		at, committed := 0, n.commits.position()
-		for at < len(o.uncommitted) && o.uncommitted[at].pos <= committed {
+		at := 0
+		for at < len(o.uncommitted) && n.commits.has(o.uncommitted[at]) {
 			at++
 		}
 		o.uncommitted = o.uncommitted[:copy(o.uncommitted, o.uncommitted[at:])]
@@ -160,25 +187,36 @@ func (o *outbound) putBack(buf []byte, grants []pendingGrant, end int) ([]byte, 
 func (t Table) Committed(pos uint64) {
 	t.n.commits.advance(pos)
 	t.n.recordCommitted() // first, so that a client finds in the history what it was told
-	answered := toFlush{conns: t.n.commits.takeAwaiting()}
+	t.n.sendCommitted()
+}
+
+// Written sends the answers to releases up to the position.
+func (t Table) Written(pos uint64) {
+	t.n.commits.written.Store(pos)
+	t.n.sendCommitted()
+}
+
+// sendCommitted is for the cluster's loop.
+func (n *Node) sendCommitted() {
+	answered := &n.commits.answered
+	answered.conns = n.commits.takeAwaiting(answered.conns)
 	answered.flush()
 }
 
-// Abandon resets the connections whose answers still wait for the standbys: this node no
+// Abandon resets the connections whose answers still wait: this node no
 // longer knows whether the changes will last.
 func (t Table) Abandon() {
-	committed := t.n.commits.position()
-	for _, c := range t.n.commits.takeAwaiting() {
+	waiting := func(u uncommitted) bool { return !t.n.commits.has(u) }
+	t.n.slots.each(func(c *conn) {
 		o := &c.out
 		o.mu.Lock()
-		last := len(o.uncommitted) - 1
-		waits := last >= 0 && o.uncommitted[last].pos > committed
+		waits := slices.ContainsFunc(o.uncommitted, waiting)
 		if waits {
 			o.discard()
 		}
 		o.mu.Unlock()
 		if waits {
-			c.cutOff("this node is no longer active, and the standbys did not confirm the answers")
+			c.cutOff("this node is no longer active, and its disk or the standbys did not confirm the answers")
 		}
-	}
+	})
 }

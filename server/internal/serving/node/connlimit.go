@@ -126,6 +126,7 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 		c.wait(locktable.Never, n.turn)
 		c.turn.ofNode = n.turn
 		for progressed := n.commits.progressed.next(); n.congested(); progressed = n.commits.progressed.next() {
+			n.commits.hurry()
 			c.wait(locktable.Never, progressed)
 		}
 	}

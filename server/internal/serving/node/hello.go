@@ -57,7 +57,7 @@ func (c *conn) hello() bool {
 func (c *conn) profiles() string {
 	var profiles string
 	switch cluster := c.n.cfg.Cluster; {
-	case cluster == nil:
+	case cluster == nil || cluster.Alone:
 		profiles = Profiles
 	case cluster.Quorum:
 		profiles = QuorumProfiles

@@ -67,6 +67,11 @@ type Cluster struct {
 	Sync bool
 	// Quorum: so do answers that tell only what is in the table.
 	Quorum bool
+	// Alone: the node has no peers, and logs its changes only for its disk.
+	Alone bool
+	// Flush is nil unless the node stores its table in sync mode. It is called when an answer waits for the disk, and must
+	// not block. The answer to a release then waits for Table.Written instead.
+	Flush func()
 	// HoldFor is how long a request is held at most while the node can't answer it. The
 	// connection is silent meanwhile.
 	HoldFor time.Duration
@@ -183,6 +188,7 @@ func New(cfg Config) *Node {
 	n.lister = listing.New(listedTable{n.Table()})
 	n.configureHistory()
 	n.commits.advance(math.MaxUint64)
+	n.commits.written.Store(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{
 		MaxHeld: cfg.MaxHeld, MaxWaiters: cfg.MaxWaiters, MaxWatchers: cfg.MaxWatchers, MaxConnections: cfg.MaxConnections,
@@ -204,6 +210,7 @@ func New(cfg Config) *Node {
 		n.shards[i] = newShard(n, i)
 	}
 	if cfg.Cluster != nil {
+		n.commits.flush = cfg.Cluster.Flush
 		n.admit.HoldFor = cfg.Cluster.HoldFor
 		n.Table().SetMode(contract.Hold, "")
 	}

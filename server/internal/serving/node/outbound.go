@@ -38,6 +38,7 @@ type outbound struct {
 
 	// In sync mode, see commit.go.
 	uncommitted []uncommitted
+	needsFlush  bool // for one of them, and the disk was not told yet
 	awaiting    bool // the connection is in commits.awaiting
 }
 
@@ -55,11 +56,14 @@ type pendingGrant struct {
 const maxSpare = 64 << 10
 
 // open locks the buffer and returns it to append one whole line to; close takes it back
-// and unlocks it. In sync mode the line leaves when the standbys have the log up to pos.
-func (o *outbound) open(pos uint64) []byte {
+// and unlocks it. In sync mode the line leaves when the disk and the standbys have the log up to pos.
+func (o *outbound) open(pos uint64) []byte { return o.openFor(pos, false) }
+
+// openFor is open for a line that may be the answer to a release.
+func (o *outbound) openFor(pos uint64, release bool) []byte {
 	o.mu.Lock()
 	if pos > 0 && o.c.n.sync {
-		o.awaitCommit(pos)
+		o.awaitCommit(pos, release && o.c.n.commits.flush != nil)
 	}
 	return o.buf
 }
@@ -316,8 +320,8 @@ func (o *outbound) stop(t *toFlush) {
 	lines := o.buf
 	if len(grants) > 0 {
 		o.buf, o.grants = withoutGrants(lines, grants), nil
-		if last := len(o.uncommitted) - 1; last >= 0 { // lines have moved, so all of them wait for the last change
-			o.uncommitted = append(o.uncommitted[:0], uncommitted{0, o.uncommitted[last].pos})
+		for i := range o.uncommitted {
+			o.uncommitted[i].start = 0 // lines have moved, so all of them wait for each change
 		}
 	}
 	o.mu.Unlock()
@@ -327,7 +331,10 @@ func (o *outbound) stop(t *toFlush) {
 // drain writes all answers, and waits until the kernel has them or the connection has
 // failed. A writer gives up by itself, see WriteTimeout; for standbys that an answer
 // waits for there is only a moment.
-func (o *outbound) drain() {
+func (o *outbound) drain() { o.drainWithin(o.c.n.lingerTime()) }
+
+// drainWithin is drain with another length of that moment.
+func (o *outbound) drainWithin(moment time.Duration) {
 	o.flush(&o.c.toFlush)
 	o.mu.Lock()
 	if !o.writing && len(o.buf) == 0 {
@@ -341,7 +348,7 @@ func (o *outbound) drain() {
 		select {
 		case <-drained:
 			return
-		case <-time.After(o.c.n.lingerTime()):
+		case <-time.After(moment):
 			o.mu.Lock()
 			writing = o.writing
 			o.mu.Unlock()

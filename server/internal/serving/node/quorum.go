@@ -9,7 +9,7 @@ func (t Table) Reset() {
 		o.mu.Unlock()
 		c.cutOff("this node is no longer active, and no majority has confirmed its latest changes")
 	})
-	t.n.commits.takeAwaiting()
+	t.n.commits.takeAwaiting(nil)
 }
 
 // barrier has the next answer wait until this node has proved that it is still active, although the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/connlimit"
@@ -12,6 +13,10 @@ import (
 
 // tlsHandshake is the first byte that a client sends over TLS.
 const tlsHandshake = 0x16
+
+// halfClosedFor is how long the end of the input waits for the disk and the standbys. A client that closes its sending
+// half after its request, as nc and socat do, then gets the grant of a free key as in async mode.
+const halfClosedFor = 100 * time.Millisecond
 
 // input is what a connection has received. Only its reader uses it.
 type input struct {
@@ -55,6 +60,9 @@ func (c *conn) read() (graceful bool) {
 				c.out.drain() // the end of the session would undo grants that wait for other nodes
 			}
 			return true
+		}
+		if c.in.ended && c.n.commits.flush != nil {
+			c.out.drainWithin(halfClosedFor)
 		}
 		if c.limits.HasRefusals() {
 			c.limits.ChargeRefusals(c.n.now())

@@ -116,7 +116,7 @@ func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 	if sh.pos == before && tellsOfTable(code) {
 		sh.barrier()
 	}
-	buf := c.out.open(sh.answerPos(code))
+	buf := c.out.openFor(sh.answerPos(code), r.Op == protocol.OpRelease && code == 0)
 	switch {
 	case code != 0:
 		sh.refused(c, r.Op, r.Key, code)

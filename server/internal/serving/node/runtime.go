@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/histogram"
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
@@ -14,6 +15,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 )
 
 // RuntimeConfig has the settings of a node, and what it needs beside them. All is required.
@@ -26,6 +28,10 @@ type RuntimeConfig struct {
 	History *History // gets the changes of the role
 	// Quorum is the log of a node with --replication quorum, nil for others.
 	Quorum *raftlog.Log
+	// Table stores the lock table in sync mode. It is nil in other modes, and for a node that is to forget its locks.
+	Table *tablefile.Writer
+	// Saved is the table to start with, nil if there is none.
+	Saved *cluster.Saved
 	// Memory is how many bytes the process may use; 0: no limit is known.
 	Memory int64
 	// Audit is the audit log, nil if there is none.
@@ -71,22 +77,26 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 func newLoop(cfg RuntimeConfig) *clusterloop.Loop {
 	return clusterloop.New(clusterloop.Config{
 		Config: cfg.Config, MaxVersion: maxVersion(cfg.Config), Addr: cfg.Addr, Store: cfg.Store, Wall: cfg.Wall,
-		Log: cfg.Log, Audit: cfg.Audit, Clock: cfg.Clock, Dial: cfg.Dial, RaftLog: cfg.Quorum,
+		Log: cfg.Log, Audit: cfg.Audit, Clock: cfg.Clock, Dial: cfg.Dial, RaftLog: cfg.Quorum, Table: cfg.Table, Saved: cfg.Saved,
 	})
 }
 
 // clusterOf returns nil for a node that keeps no log of changes.
 func clusterOf(loop *clusterloop.Loop, quorum bool) *Cluster {
-	if loop.Alone() {
+	if loop.Alone() && !loop.Stores() {
 		return nil
 	}
 	cfg := loop.Settings()
-	return &Cluster{
-		Sync: cfg.Replication == "sync" || quorum, Quorum: quorum, HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
+	c := &Cluster{
+		Sync: cfg.Replication == "sync" || quorum, Quorum: quorum, Alone: loop.Alone(), HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
 		Kick: loop.KickAll, Peer: loop.Mesh().Accept,
 		IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
 		Clock:  loop.Clock(), PauseLimit: cfg.Heartbeat,
 	}
+	if loop.Stores() {
+		c.Flush = loop.Flush
+	}
+	return c
 }
 
 // nodeInLoop is the clusterloop.Node of a node.

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	hintForSingleNode = "these locks are lost: to keep locks across a restart, set --replication quorum, which also works with a single node"
+	hintForSingleNode = "these locks are lost: to keep locks across a restart, remove --replication async"
 	// A standby that could not take over in time may still have some of the locks.
 	hintForCluster = "locks that no other node has are lost: restart one node at a time, and wait until it is ready; " +
-		"to keep locks when all nodes stop, run the whole cluster with --replication quorum"
+		"to keep locks when all nodes stop, remove --replication async on all nodes"
 )
 
 // warnOfHeldLocks tells the operator of a node that has stopped serving how to avoid the loss of its locks.
 // The loop must still run, because only the loop knows whether another node has taken over.
 func (rt *Runtime) warnOfHeldLocks() {
 	cfg := rt.loop.Settings()
-	if cfg.Replication == "quorum" {
+	if cfg.Replication == "quorum" || rt.loop.Stores() {
 		return
 	}
 	held := rt.node.Status().Held

@@ -29,9 +29,6 @@ func (c *Config) checkCluster(listen host) error {
 	if len(list) == 0 {
 		return c.checkAlone()
 	}
-	if c.Replication == "sync" && len(list) < 2 {
-		c.Warnings = append(c.Warnings, "--replication sync changes nothing without other nodes in --peers: there is no standby")
-	}
 	if c.Self, err = c.self(listen); err != nil {
 		return err
 	}
@@ -54,7 +51,6 @@ func (c *Config) checkAlone() error {
 	}{
 		{c.ClusterSecretFile != "", "--cluster-secret-file " + c.ClusterSecretFile, "remove --cluster-secret-file"},
 		{c.TLSCA != "", "--tls-ca " + c.TLSCA, "remove --tls-ca"},
-		{c.Replication == "sync", "--replication sync", "remove --replication sync"},
 	} {
 		if s.set {
 			return fmt.Errorf("%s needs --peers: without them this node would grant locks alone, beside the active node of its cluster; give --peers, or %s if it has no cluster", s.name, s.gone)

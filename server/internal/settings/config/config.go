@@ -51,7 +51,7 @@ type Config struct {
 	IdleTimeout   time.Duration `default:"5m" help:"How long a connection may stay open without traffic or pending requests. Must be at least 1m, or 0 for no limit. Default: ${default}."`
 
 	Peers          []string      `sep:"none" placeholder:"HOST:PORT[#ID],…" help:"Addresses of all nodes of the cluster, including this node, with the highest priority first. All nodes need the same list. Append #ID to an address to set the node's id, from 0 to 15; otherwise the id is the index in the list. Default: the node runs alone."`
-	Replication    string        `default:"async" enum:"async,sync,quorum" help:"Replication mode. With async, the active node replies without waiting for the standbys. With sync, it waits for all standbys that are in sync. With quorum, the cluster uses Raft: it needs a majority, stores locks on disk, and never grants a lock twice. Default: ${default}."`
+	Replication    string        `default:"sync" enum:"async,sync,quorum" help:"Replication mode. With sync, the active node replies when its disk and the standbys that are in sync have the change. With async, it waits for neither, and the locks are only in memory. With quorum, the cluster uses Raft: it needs a majority, stores locks on disk, and never grants a lock twice. Default: ${default}."`
 	FailbackDelay  time.Duration `default:"auto" type:"failback-delay" placeholder:"auto|manual|DURATION" help:"How long a returning node with a higher priority must be in sync before it becomes active again, from 0s to 24h. The value auto means 1s, and manual turns failback off. Default: ${default}."`
 	Heartbeat      time.Duration `default:"200ms" help:"Interval between heartbeats to the other nodes, from 10ms to 10s. Default: ${default}."`
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer is considered failed. Must be at least 3 heartbeat intervals and at most 1m. Default: ${default}."`
@@ -98,7 +98,7 @@ type Config struct {
 	LogLevel  string `default:"info" enum:"debug,info,warn,error" help:"Lowest level to log: debug, info, warn or error. Default: ${default}."`
 	LogFormat string `default:"text" enum:"text,json" help:"Format of log lines: text or json. Default: ${default}."`
 
-	DiscardLog      bool `env:"-" xor:"repair" help:"In quorum mode, move the Raft log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the other nodes."`
+	DiscardLog      bool `env:"-" xor:"repair" help:"Move the stored locks of this stopped node aside, and exit. The node then gets the locks from the other nodes, in quorum mode as a new member."`
 	ForceNewCluster bool `env:"-" xor:"repair" help:"In quorum mode, recover from the permanent loss of a majority: prepare this stopped node to form a new cluster with its locks at its next start, and exit. Changes that the node has not received are lost."`
 
 	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Run a check and exit. Without a value, or with config, validate the settings, secrets, certificates and accounts, without opening a port or writing a file. The other values ask the node that runs on this machine with the same --admin: healthz passes if the process responds, readyz if the node serves or redirects clients, and active if the node serves clients itself. The exit status is 0 if the check passes, and 1 if the running node fails it."`
@@ -164,7 +164,7 @@ func (t Temporary) Unwrap() error { return t.Err }
 const description = `Run a node of Stile, a lock server with fair (FIFO) locks, leases and fencing tokens. For example:
 
 	stiled                            # serve clients on 127.0.0.1:5625
-	stiled --replication quorum       # also keep the locks across restarts
+	stiled --state-dir /var/lib/stile # keep the locks in that directory
 	stiled --config stiled.yaml       # read the settings from a file
 
 You can give each setting as a flag (--max-lease), as an environment variable (STILE_MAX_LEASE) or in the file (max-lease). Flags override the environment, which overrides the file.

@@ -81,7 +81,7 @@ func (c *Config) checkPaths(app *kong.Application, placeholder string) error {
 // warnOfTemporaryStateDir needs an absolute StateDir. With PrivateTmp, as in the packaged unit, a service gets
 // its own /tmp and /var/tmp, which systemd deletes when the service stops. Another unit may keep them, so the node starts.
 func (c *Config) warnOfTemporaryStateDir() {
-	if c.Replication != "quorum" || !access.UnderSystemd() {
+	if c.Replication == "async" || !access.UnderSystemd() {
 		return
 	}
 	for _, temporary := range []string{"/tmp", "/var/tmp"} {

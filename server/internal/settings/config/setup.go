@@ -28,9 +28,13 @@ func (c *Config) warnOfSetup(servesOthers bool) {
 			"and any other node would grant the same keys: %s", c.PeerList[0].Addr, onePeerCure))
 	}
 	logDir := filepath.Join(c.StateDir, "wal") // it may have a volume of its own
-	if servesOthers && isQuorum && isInMemory(logDir) {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("the Raft log in --state-dir %s is in memory (tmpfs), so held keys can be granted again once all nodes "+
-			"have been rebooted or replaced: use a persistent disk or volume", c.StateDir))
+	stored := "the Raft log"
+	if !isQuorum {
+		logDir, stored = c.StateDir, "the lock table"
+	}
+	if servesOthers && c.Replication != "async" && isInMemory(logDir) {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%s in --state-dir %s is in memory (tmpfs), so held keys can be granted again once all nodes "+
+			"have been rebooted or replaced: use a persistent disk or volume", stored, c.StateDir))
 	}
 }
 

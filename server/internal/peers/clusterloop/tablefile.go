@@ -1,0 +1,58 @@
+package clusterloop
+
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+)
+
+// peerWait is cluster.Config.PeerWait. It equals the default lease.
+const peerWait = 30 * time.Second
+
+// BootClock is the default of Config.Clock. On Linux it is the same for all processes of a boot.
+func BootClock() time.Duration { return clock() }
+
+// startPriority makes the member of a node that decides without a majority, and starts the writer of its table.
+func (l *Loop) startPriority(env environment, now time.Duration) {
+	cfg, table := l.memberConfig(), l.cfg.Table
+	if table != nil {
+		cfg.Disk, cfg.PeerWait = table, peerWait
+	}
+	l.priority = cluster.New(cfg, env, env, now)
+	if l.cfg.Saved != nil {
+		l.priority.Restore(l.cfg.Saved, l.cfg.Clock)
+		l.cfg.Saved = nil // it has all records
+	}
+	if table != nil {
+		table.Attach(l.node, table.Kick)
+		l.writers.Go(func() { table.Run(l.ended, l.noteStored) })
+	}
+}
+
+// noteStored has the loop look at the state of the table's files. It does not block.
+func (l *Loop) noteStored() {
+	select {
+	case l.stored <- struct{}{}:
+	default:
+	}
+}
+
+func (l *Loop) passOnStored(now time.Duration) { l.priority.Stored(now, l.cfg.Table.State(now)) }
+
+// tick lets time pass for the member. A standby's changes are written at this pace.
+func (l *Loop) tick(now time.Duration) {
+	if l.cfg.Table != nil {
+		l.passOnStored(now)
+		if at := l.priority.Position(); at != l.kickedAt {
+			l.kickedAt = at
+			l.cfg.Table.Kick()
+		}
+	}
+	l.member.Tick(now)
+}
+
+// Flush asks for a flush of the stored table, because an answer waits for it. It does not block.
+func (l *Loop) Flush() { l.cfg.Table.Flush() }
+
+// Stores reports whether the node has its table in files of sync mode.
+func (l *Loop) Stores() bool { return l.cfg.Table != nil }
