@@ -134,7 +134,7 @@ func (m *Member) reach(p *peer) reach {
 		switch {
 		case p.out.up || p.in.up:
 			limit = 3 * m.cfg.FailureTimeout
-		case m.hasNoTable():
+		case m.hasNoTable() && !m.cameBackInTime():
 			limit = m.cfg.StartupTimeout
 		default:
 			limit = min(limit, m.cfg.StartupTimeout) // a long startup timeout must not delay a failover

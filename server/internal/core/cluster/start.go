@@ -11,7 +11,8 @@ func (m *Member) awaitedAtStart(p *peer) bool {
 	if p.reached == live || !m.hasNoTable() || p.seenToEnd() {
 		return false
 	}
-	return m.now < m.startupEnds || m.heardWithTable(p)
+	needsNoMoreTime := m.now-m.startedAt >= m.cfg.FailureTimeout && m.cameBackInTime()
+	return m.now < m.startupEnds && !needsNoMoreTime || m.heardWithTable(p)
 }
 
 // seenToEnd reports whether this node could dial the peer's process, and has seen that process end.
