@@ -42,6 +42,9 @@ var samples = []struct {
 	{&agreed{2}, "0a 02000000"},
 	{&keep{4}, "0b 0400000000000000"},
 	{&descends{}, "0c"},
+	{&Report{Heartbeat{Incarnation: 7, FailureTimeout: 1e9}, Standing{
+		Sure: true, Restored: true, Storing: true, Ignores: 0xfff8, Word: Word{Term: replication.Epoch{N: 1000, Node: 2}, Beat: 9, In: 2, Out: 4}, Gaps: Gaps{gapBefore(10)},
+	}}, "0d 07000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000ca9a3b00000000 0100010001 f8ff e803000002 0900000000000000 0200 0400 050000000064000000000000000a00000000 000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000"},
 }
 
 func TestEncoding(t *testing.T) {
@@ -144,6 +147,10 @@ func genMessage(t *rapid.T) Message {
 	case *Hello:
 		text := rapid.SliceOfN(rapid.Byte(), 0, 60)
 		return &Hello{Heartbeat{FailureTimeout: uint64(time.Second)}, text.Draw(t, "advertise"), text.Draw(t, "peers")}
+	case *Report:
+		word := Word{genEpoch(t, "term"), rapid.Uint64().Draw(t, "beat"), rapid.Uint16().Draw(t, "in"), rapid.Uint16().Draw(t, "out")}
+		gaps := Gaps{3: {genPosition(t, "from"), genEpoch(t, "to")}}
+		return &Report{Heartbeat{FailureTimeout: uint64(time.Second)}, Standing{Waits: rapid.Bool().Draw(t, "waits"), Word: word, Gaps: gaps}}
 	case *Join:
 		return &Join{rapid.Uint64().Draw(t, "stream"), genPosition(t, "position")}
 	case *Ack:

@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -178,4 +179,40 @@ func TestShutdownAwaitsTheUndoOfUnsentGrants(t *testing.T) {
 			}
 		})
 	}
+}
+
+// With a stored table, only the answer to a release leaves before the flush, and only the others ask for one.
+func TestReleaseNeedsNoFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := clusterNode(t)
+		var flushes atomic.Int32
+		n.commits.flush = func() { flushes.Add(1) }
+		n.Table().Written(log.Pos())
+		c := talkTo(t, n)
+		check := func(waits bool, wantFlushes int32) {
+			t.Helper()
+			c.nc.SetReadDeadline(time.Now().Add(time.Millisecond))
+			_, err := c.in.Peek(1)
+			c.nc.SetReadDeadline(time.Time{})
+			if (err != nil) != waits || flushes.Load() != wantFlushes {
+				t.Fatalf("the answer waits: %t, after %d requests for a flush", err != nil, flushes.Load())
+			}
+		}
+		c.say("A k 0 30")
+		n.Table().Written(log.Pos())
+		check(true, 1)
+		n.Table().Committed(log.Pos())
+		c.hear("A k 1 30")
+
+		c.say("R k 1")
+		check(true, 1)
+		n.Table().Written(log.Pos())
+		c.hear("R k 1")
+
+		// This tells of the release, but makes no change of its own.
+		c.say("K k 1 30")
+		check(true, 2)
+		n.Table().Committed(log.Pos())
+		check(false, 2)
+	})
 }
