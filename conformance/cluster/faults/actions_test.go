@@ -88,14 +88,15 @@ func (r *run) kill(ids ...int) {
 	for _, id := range ids {
 		r.Node(id).Kill()
 	}
-	r.crashed(began, ids)
+	r.crashed(began, ids, 0)
 }
 
-func (r *run) crashed(since time.Time, ids []int) {
+// crashed records a crash, with what it has done to the disks.
+func (r *run) crashed(since time.Time, ids []int, ofDisks judge.Event) {
 	if r.firstCrash.IsZero() {
 		r.firstCrash = since
 	}
-	events := judge.Crash | judge.Unreplicated
+	events := judge.Crash | judge.Unreplicated | ofDisks
 	if len(ids) == r.plan.Nodes {
 		events |= judge.Outage
 		r.losesMajority = true
@@ -183,7 +184,7 @@ func (r *run) cutPower(ids []int, at moment, within time.Duration, loss disk.Los
 		ok(r.t, r.disks[id].Reboot(loss, rand.New(rand.NewPCG(r.random.Uint64(), 0))))
 		r.awaitEnd(id)
 	}
-	r.crashed(began, ids)
+	r.crashed(began, ids, judge.PowerCut)
 	r.note("  the nodes %v have lost power, and of what was not synced: %s", ids, loss)
 }
 

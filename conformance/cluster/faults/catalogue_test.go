@@ -21,29 +21,30 @@ type fault struct {
 	// cause finds a settled cluster, and returns when all nodes run and all links and disks work again.
 	cause func(*run)
 	needs func(layout) bool // nil: it applies to every cluster
+	alone bool              // it also applies to a single node
 	long  bool              // only -long causes it
 }
 
 // faults has each fault by its name.
 var faults = map[string]fault{
 	"kill":     {cause: (*run).killSome},
-	"kill-all": {cause: (*run).killAll},
+	"kill-all": {cause: (*run).killAll, alone: true},
 	"stop":     {cause: (*run).stopSome},
-	"stop-all": {cause: (*run).stopAll},
+	"stop-all": {cause: (*run).stopAll, alone: true},
 	"pause":    {cause: (*run).pauseSome},
 
 	"partition":       {cause: (*run).partition},
 	"one-way-cuts":    {cause: (*run).oneWayCuts},
 	"cut-one-link":    {cause: (*run).cutOneLink},
-	"cut-off-clients": {cause: (*run).cutOffClients},
+	"cut-off-clients": {cause: (*run).cutOffClients, alone: true},
 	"resets":          {cause: (*run).resets},
 
 	"lost-disk":           {cause: (*run).lostDisk},
 	"power-cut":           {cause: (*run).powerCutSome},
-	"power-cut-all":       {cause: (*run).powerCutAll},
-	"power-cut-torn":      {cause: (*run).powerCutTorn},
-	"power-cut-twice":     {cause: (*run).powerCutTwice},
-	"power-cut-lagging":   {cause: (*run).powerCutLagging},
+	"power-cut-all":       {cause: (*run).powerCutAll, alone: true},
+	"power-cut-torn":      {cause: (*run).powerCutTorn, alone: true},
+	"power-cut-twice":     {cause: (*run).powerCutTwice, alone: true},
+	"power-cut-lagging":   {cause: (*run).powerCutLagging, needs: layout.hasTwoStandbys},
 	"handoff":             {cause: (*run).handoff},
 	"handoff-pause":       {cause: (*run).handoffPause},
 	"handoff-restart":     {cause: (*run).handoffRestart},
@@ -67,19 +68,19 @@ var faults = map[string]fault{
 	"lossy-standby":          {cause: (*run).lossyStandby, long: true},
 	"lossy-standby-one-way":  {cause: (*run).lossyStandbyOneWay, long: true},
 
-	"late-network-paused-standby": {cause: (*run).lateNetworkPausedStandby, needs: layout.hasNoQuorum, long: true},
-	"stale-standby-slow-fetch":    {cause: (*run).staleStandbySlowFetch, needs: layout.hasNoQuorum, long: true},
-	"stale-standby-after-merge":   {cause: (*run).staleStandbyAfterMerge, needs: layout.hasNoQuorum, long: true},
-	"cut-off-successor":           {cause: (*run).cutOffSuccessor, needs: layout.hasNoQuorum, long: true},
+	"late-network-paused-standby": {cause: (*run).lateNetworkPausedStandby, needs: layout.mayHaveStaleStandby, long: true},
+	"stale-standby-slow-fetch":    {cause: (*run).staleStandbySlowFetch, needs: layout.mayHaveStaleStandby, long: true},
+	"stale-standby-after-merge":   {cause: (*run).staleStandbyAfterMerge, needs: layout.mayHaveStaleStandby, long: true},
+	"cut-off-successor":           {cause: (*run).cutOffSuccessor, needs: layout.mayHaveStaleStandby, long: true},
 
-	"slow-disk":              {cause: (*run).slowDisk, needs: layout.hasFaultyLog, long: true},
+	"slow-disk":              {cause: (*run).slowDisk, needs: layout.hasFaultyDisks, long: true},
 	"slow-preferred-standby": {cause: (*run).slowPreferredStandby, needs: layout.hasFaultyLog, long: true},
-	"power-cut-slow-disks":   {cause: (*run).powerCutSlowDisks, needs: layout.hasFaultyLog, long: true},
-	"hung-disk":              {cause: (*run).hungDisk, needs: layout.hasFaultyLog, long: true},
-	"failing-disk":           {cause: (*run).failingDisk, needs: layout.hasFaultyLog, long: true},
+	"power-cut-slow-disks":   {cause: (*run).powerCutSlowDisks, needs: layout.hasFaultyDisks, alone: true, long: true},
+	"hung-disk":              {cause: (*run).hungDisk, needs: layout.hasFaultyDisks, long: true},
+	"failing-disk":           {cause: (*run).failingDisk, needs: layout.hasFaultyDisks, long: true},
 	"nearly-full-disk":       {cause: (*run).nearlyFullDisk, needs: layout.hasLongLog, long: true},
 	"leak":                   {cause: (*run).leak, needs: layout.hasDifferentDisks, long: true},
-	"full-disk":              {cause: (*run).fullDisk, needs: layout.hasFaultyLog, long: true},
+	"full-disk":              {cause: (*run).fullDisk, needs: layout.hasFaultyDisks, long: true},
 	"damaged-log":            {cause: (*run).damagedLog, needs: layout.hasQuorum, long: true},
 	"removed-log":            {cause: (*run).removedLog, needs: layout.hasQuorum, long: true},
 
@@ -110,7 +111,7 @@ func faultsOf(l layout) []string {
 func (l layout) applicable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		f, isOfClusters := faults[name]
-		return !isOfClusters || f.needs != nil && !f.needs(l)
+		return !isOfClusters || l.Nodes == 1 && !f.alone || f.needs != nil && !f.needs(l)
 	})
 }
 
@@ -208,7 +209,9 @@ func (r *run) resets() {
 
 func (r *run) lostDisk() {
 	id := r.minority()[0]
-	r.kill(id)
+	began := time.Now()
+	r.Node(id).Kill()
+	r.crashed(began, []int{id}, judge.LostDisk)
 	ok(r.t, r.disks[id].Replace())
 	time.Sleep(r.away())
 	r.start(id)
@@ -242,7 +245,7 @@ func (r *run) powerCutTorn() {
 // powerCutTwice cuts the power while the log begins a new file, and again while the nodes start.
 func (r *run) powerCutTwice() {
 	within := 5 * time.Second
-	if r.Mode != judge.Quorum {
+	if r.Mode == judge.Async {
 		within = 0 // there is no log
 	}
 	r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(12), newFile), within, r.anyLoss())
@@ -256,7 +259,8 @@ func (r *run) powerCutTwice() {
 }
 
 // powerCutLagging lets a minority fall behind before all nodes lose power. That minority then needs
-// just one more node for a majority, so the latest changes must be on every disk that acknowledged them.
+// just one more node for a majority, so the latest changes must be on every disk that acknowledged them. In sync mode
+// only the active node's disk has them, so the others must wait for that node.
 func (r *run) powerCutLagging() {
 	standbys := r.except(r.active)
 	r.random.Shuffle(len(standbys), func(i, j int) { standbys[i], standbys[j] = standbys[j], standbys[i] })
@@ -268,7 +272,10 @@ func (r *run) powerCutLagging() {
 		r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, disk.Everything)
 	})
 	r.start(first...)
-	if r.Mode == judge.Quorum {
+	switch r.Mode {
+	case judge.Sync:
+		r.awaitPeers(first...)
+	case judge.Quorum:
 		r.until("a majority serves", func() error {
 			if len(r.serving()) == 0 {
 				return errors.New("no node does")
@@ -276,6 +283,7 @@ func (r *run) powerCutLagging() {
 			return nil
 		})
 		time.Sleep(failureTimeout / 2)
+	case judge.Async:
 	}
 	r.start(r.except(first...)...)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/callers"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/names"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/protocol/testca"
@@ -131,7 +132,9 @@ func (c *cluster) command(p plan, n *rig.Node) []string {
 	const script = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
 	settings := filepath.Join(c.dir, fmt.Sprintf("node%d.resolv.conf", n.ID))
 	args := n.Args("--state-dir", c.stateDir(n.ID), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
-	args = append(args, fmt.Sprint("--startup-timeout=", cmp.Or(c.startupTimeouts[n.ID], startupTimeout)))
+	if p.Mode != judge.Sync { // which must be safe with the default
+		args = append(args, fmt.Sprint("--startup-timeout=", cmp.Or(c.startupTimeouts[n.ID], startupTimeout)))
+	}
 	if p.OneAddress {
 		args = append(args, "--listen-forward", forwardAddr(n.ID))
 	}

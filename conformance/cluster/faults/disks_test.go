@@ -56,16 +56,21 @@ func (r *run) hungDisk() {
 	r.withDisks(r.minority(), func(d disk.Faulty) { d.SlowSyncs(time.Hour) }, func() { time.Sleep(5*time.Second + outlasting) })
 }
 
-// failingDisk demands that a node ends: it can't know what a failed sync has left on the disk.
+// failingDisk demands that a node in quorum mode ends: it can't know what a failed sync has left on the disk. In sync
+// mode the node stores its whole table again.
 func (r *run) failingDisk() {
 	ids := r.minority()
+	if r.Mode == judge.Sync {
+		r.withDisks(ids, disk.Faulty.FailSyncs, func() { time.Sleep(outlasting) })
+		return
+	}
 	began := time.Now()
 	r.withDisks(ids, disk.Faulty.FailSyncs, func() {
 		for _, id := range ids {
 			r.awaitEnd(id)
 		}
 	})
-	r.crashed(began, ids)
+	r.crashed(began, ids, 0)
 	r.start(ids...)
 }
 
@@ -75,15 +80,15 @@ func (r *run) nearlyFullDisk() { r.fillDisks([]int{r.active}, r.diskSize()/50) }
 
 func (r *run) fullDisk() { r.fillDisks(r.minority(), 0) }
 
-// fillDisks lets another program take the free space for a time. A node may end when its log can't grow.
+// fillDisks lets another program take the free space for a time. A node in quorum mode may end when its log can't grow.
 func (r *run) fillDisks(ids []int, except int) {
 	began := time.Now()
 	r.withDisks(ids, func(d disk.Faulty) { d.Fill(except) }, func() { time.Sleep(outlasting) })
 	time.Sleep(2 * failureTimeout) // a node measures the space once a second
 	r.happened(judge.FullDisk, began, ids...)
 	for _, id := range ids {
-		if r.endedSaying(id, "no space left on device") {
-			r.crashed(began, []int{id})
+		if r.hasQuorum() && r.endedSaying(id, "no space left on device") {
+			r.crashed(began, []int{id}, 0)
 			r.start(id)
 		}
 	}

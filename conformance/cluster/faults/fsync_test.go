@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,12 +28,14 @@ func TestFindsABuildWithoutFsync(t *testing.T) {
 	p.Testees = nil
 	p.Stiled = build(t, "server/cmd/stiled", append(builtAsTheTest(), "-overlay", withoutFsync(t))...)
 
-	for _, kind := range []disk.Kind{disk.Model, disk.Ext4, disk.XFS} {
-		t.Run(string(kind), func(t *testing.T) {
+	for _, l := range layouts {
+		if !slices.Contains([]string{"sync", "quorum", "quorum-ext4", "quorum-xfs"}, l.Name) {
+			continue
+		}
+		t.Run(l.Name, func(t *testing.T) {
 			t.Parallel()
 			p := p
-			p.layout = layouts[0]
-			p.Disk = kind
+			p.layout = l
 			if !findsLoss(t, p) {
 				t.Error("the test has not noticed that a power cut lost the locks")
 			}

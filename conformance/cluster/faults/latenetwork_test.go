@@ -9,20 +9,35 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
 
-// In these faults the preferred node restarts, and reaches no peer for longer than its startup timeout. Without a quorum
+// In these faults the preferred node restarts, and reaches no peer for longer than its startup timeout. In async mode
 // it then serves with an empty table, and wins the merge by its priority. The locks of the other nodes must survive that.
+// In the other modes it must not serve.
 
 // startAlone starts the preferred node with the default startup timeout, and waits until that timeout has had its effect.
 func (r *run) startAlone() {
 	r.startupTimeouts[preferred] = defaultStartupTimeout
 	defer delete(r.startupTimeouts, preferred)
 	r.start(preferred)
-	if r.Mode == judge.Quorum {
+	switch r.Mode {
+	case judge.Quorum:
 		time.Sleep(defaultStartupTimeout + failureTimeout/2)
-		return
+	case judge.Sync:
+		r.awaitPeers(preferred)
+	case judge.Async:
+		r.awaitServing(preferred)
+		time.Sleep(failureTimeout / 4) // so that some callers find the node
 	}
-	r.awaitServing(preferred)
-	time.Sleep(failureTimeout / 4) // so that some callers find the node
+}
+
+// awaitPeers demands that nodes which have just started don't serve after their startup timeout (sync-mode.md 4).
+func (r *run) awaitPeers(ids ...int) {
+	began := time.Now()
+	time.Sleep(defaultStartupTimeout + failureTimeout/2)
+	for _, id := range ids {
+		if r.Node(id).Said("this node is active") {
+			r.record.Report(judge.ServesUnsure, "", began, "node %d", id)
+		}
+	}
 }
 
 // awaitServing waits until one of the nodes serves.
@@ -57,8 +72,10 @@ func (r *run) lateNetworkPausedStandby() {
 		began = time.Now()
 		r.startAlone()
 	})
-	r.awaitFollowing(standby, preferred)
-	// The logs show no two terms that overlap, although there were two tables.
-	r.happened(judge.Split, began, preferred, standby)
+	if r.Mode == judge.Async {
+		r.awaitFollowing(standby, preferred)
+		// The logs show no two terms that overlap, although there were two tables.
+		r.happened(judge.Split, began, preferred, standby)
+	}
 	r.start(r.except(preferred, standby)...)
 }

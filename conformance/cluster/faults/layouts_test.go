@@ -35,6 +35,9 @@ var layouts = []layout{
 	{Name: "async", Mode: judge.Async, Nodes: 3, Disk: disk.Model},
 	{Name: "quorum-ext4", Mode: judge.Quorum, Nodes: 3, Disk: disk.Ext4},
 	{Name: "quorum-xfs", Mode: judge.Quorum, Nodes: 3, Disk: disk.XFS},
+	{Name: "sync-1", Mode: judge.Sync, Nodes: 1, Disk: disk.Model, Long: true},
+	{Name: "sync-2", Mode: judge.Sync, Nodes: 2, Disk: disk.Model, Long: true},
+	{Name: "sync-ext4", Mode: judge.Sync, Nodes: 3, Disk: disk.Ext4, Long: true},
 	{Name: "quorum-tls", Mode: judge.Quorum, Nodes: 3, Disk: disk.Model, OneAddress: true, TLS: true, NoRelays: true, Long: true},
 	{Name: "quorum-long-log", Mode: judge.Quorum, Nodes: 3, Disk: disk.Model, LongLog: true, Long: true},
 }
@@ -80,11 +83,17 @@ func (l layout) hasQuorum() bool { return l.Mode == judge.Quorum }
 
 func (l layout) hasNoQuorum() bool { return !l.hasQuorum() }
 
+func (l layout) hasTwoStandbys() bool { return l.Nodes > 2 }
+
+func (l layout) mayHaveStaleStandby() bool { return l.hasNoQuorum() && l.hasTwoStandbys() }
+
 func (l layout) forwards() bool { return l.OneAddress }
 
 func (l layout) forwardsLifelines() bool { return l.OneAddress && l.NoRelays }
 
-func (l layout) hasFaultyLog() bool { return l.hasQuorum() && l.Disk == disk.Model }
+func (l layout) hasFaultyDisks() bool { return l.Mode != judge.Async && l.Disk == disk.Model }
+
+func (l layout) hasFaultyLog() bool { return l.hasQuorum() && l.hasFaultyDisks() }
 
 func (l layout) hasDifferentDisks() bool { return l.hasFaultyLog() && !l.LongLog }
 

@@ -14,6 +14,8 @@ type change struct {
 	key   string // empty if the rule doesn't know it
 	token uint64 // of the grant that was made or released; 0 if the rule doesn't know it
 	grant *Grant // if the change is that grant, and nothing more
+
+	isRelease bool
 }
 
 // granting is the change that lets a caller count on a grant.
@@ -26,7 +28,7 @@ func (g *Grant) granting() change {
 
 // releasing is the confirmed release of a grant.
 func (g *Grant) releasing() change {
-	return change{Span: Span{g.ReleaseSent, g.Released}, key: g.Key, token: g.Token}
+	return change{Span: Span{g.ReleaseSent, g.Released}, key: g.Key, token: g.Token, isRelease: true}
 }
 
 // Copy says that a node has listed a grant.

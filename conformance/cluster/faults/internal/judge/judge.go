@@ -46,6 +46,7 @@ const (
 	BrokenRenewed   Rule = "a lock is renewed after a soft break"
 	NotInHistory    Rule = "the history lacks a release"
 	MinorityServes  Rule = "a node serves without a majority"
+	ServesUnsure    Rule = "a node serves that may lack confirmed changes"
 	ReadyAlone      Rule = "a node is ready that has not reached any peer"
 	ReadyButFails   Rule = "a node's HTTP port is ready, and fails a request"
 	SlowRefusal     Rule = "a node that is not ready is slow to refuse a request"
@@ -115,7 +116,7 @@ func (c *checker) causeOfReported(f Finding) Cause {
 	switch f.Rule {
 	case OwnLockInTheWay, NewKeySpent, NewKeyRefused, BrokenRenewed:
 		// The caller has made the change and got the answer within the time of the finding.
-		return c.causeOfLoss(change{Span: f.span()}, f.span())
+		return c.causeOfLoss(change{Span: f.span(), isRelease: f.Rule == OwnLockInTheWay}, f.span())
 	case NoSpace:
 		return c.causeOfNoSpace(f.span())
 	}

@@ -28,6 +28,8 @@ const (
 	replicationDelay = time.Second
 	// takeoverMargin is what each takeover and each merge may add to a lease: two failure timeouts.
 	takeoverMargin = 2 * time.Second
+	// In sync mode a node writes the clock of its leases so often, and flushes it so often.
+	clockWritten, clockFlushed = time.Second, 30 * time.Second
 )
 
 // Span is a stretch of time.
@@ -191,6 +193,7 @@ func (c *checker) marginOfLease(held Span) time.Duration {
 	if c.happened(Overload, held.From, held.To) {
 		margin = mostLateness
 	}
+	margin += c.marginOfRestarts(held)
 	changes := c.takeoversAndMerges(held)
 	if changes == 0 {
 		return margin
@@ -202,6 +205,20 @@ func (c *checker) marginOfLease(held Span) time.Duration {
 		}
 	}
 	return margin + time.Duration(changes)*takeoverMargin
+}
+
+// marginOfRestarts returns how much a lease may gain because all nodes have read it from their disks.
+func (c *checker) marginOfRestarts(held Span) (margin time.Duration) {
+	for _, outage := range c.windowsOf(Outage) {
+		switch {
+		case c.Mode != Sync || !outage.span().overlaps(held):
+		case outage.Event&PowerCut != 0:
+			margin += clockFlushed
+		default:
+			margin += clockWritten
+		}
+	}
+	return margin
 }
 
 func (c *checker) takeoversAndMerges(during Span) int {

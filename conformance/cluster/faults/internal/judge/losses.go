@@ -10,7 +10,9 @@ type Cause string
 
 // Without a quorum a confirmed change may be lost for these causes, and for no other (docs/guarantees.md).
 const (
-	EveryCopyEnded      Cause = "every copy ended"
+	EveryCopyEnded      Cause = "every copy ended" // in async mode
+	EveryDiskLost       Cause = "every node with the change lost its disk"
+	ReleaseNotFlushed   Cause = "the power failed just after a release"
 	AnsweredBeforeMerge Cause = "split brain, and one side answered before the merge"
 	GrantedOnBothSides  Cause = "split brain, and the other side granted the key"
 )
@@ -21,8 +23,9 @@ func (c *checker) causeOfLoss(ch change, answer Span) Cause {
 		return ""
 	}
 	for _, end := range c.windowsOf(Crash | Stop | Outage) {
-		if end.between(ch, answer) && c.endsEveryCopy(end, ch) {
-			return EveryCopyEnded
+		cause := c.causeAtEnd(end, ch)
+		if cause != "" && end.between(ch, answer) && c.endsEveryCopy(end, ch) {
+			return cause
 		}
 	}
 	for _, split := range c.windowsOf(Split) {
@@ -33,6 +36,24 @@ func (c *checker) causeOfLoss(ch change, answer Span) Cause {
 		case c.otherSideGranted(split, ch):
 			return GrantedOnBothSides
 		}
+	}
+	return ""
+}
+
+// flushesRelease is far more than a node needs to flush a release, also with a slow disk.
+const flushesRelease = time.Second
+
+// causeAtEnd returns why a change may be lost when the last processes end that have it, or "" if a disk must keep it.
+// No fault keeps a node away for as long as its peers wait for it.
+func (c *checker) causeAtEnd(end Window, ch change) Cause {
+	isRecent := end.From.Sub(ch.To) < flushesRelease || c.happened(Stall, ch.To, end.From)
+	switch {
+	case c.Mode == Async:
+		return EveryCopyEnded
+	case end.Event&LostDisk != 0:
+		return EveryDiskLost
+	case end.Event&PowerCut != 0 && ch.isRelease && isRecent:
+		return ReleaseNotFlushed
 	}
 	return ""
 }

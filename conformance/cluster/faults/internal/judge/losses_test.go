@@ -131,7 +131,6 @@ func runLossCases(t *testing.T, cases []lossCase) {
 func TestEveryCopyEnded(t *testing.T) {
 	crash := with(active(1, 0, 0), happens(Crash, 52, 1), active(2, 52.05, 0))
 	stop := with(active(1, 0, 0), happens(Stop, 52, 1), active(2, 52.2, 0))
-	inSync := happens(InSync, 45, 1, 2, 3)
 	lost := gateIsFree(60)
 	runLossCases(t, []lossCase{
 		{"nothing has happened", Async, lost, WrongLook, ""},
@@ -150,18 +149,9 @@ func TestEveryCopyEnded(t *testing.T) {
 		{"a living node has listed a later lock", Async, with(crash, anotherIsListed(50.2), lost), WrongLook, ""},
 		{"a living node has listed an earlier lock", Async, with(crash, anotherIsListed(49), lost), WrongLook, EveryCopyEnded},
 		{"a renewal follows the listing", Async, with(crash, gateIsListed(3), gateIsRenewed(51), lost), WrongLook, EveryCopyEnded},
-		{"all nodes end", Sync, with(inSync, gateIsListed(1, 2, 3), happens(Outage, 52, 1, 2, 3), lost), WrongLook, EveryCopyEnded},
-
-		{"standbys are in sync", Sync, with(crash, inSync, lost), WrongLook, ""},
-		{"one standby is in sync", Sync, with(crash, inSync, happens(OutOfSync, 47, 2), lost), WrongLook, ""},
-		{"no standby is in sync", Sync, with(crash, inSync, happens(OutOfSync, 47, 2, 3), lost), WrongLook, EveryCopyEnded},
-		{"the standbys fall behind after the grant", Sync, with(crash, inSync, happens(OutOfSync, 51, 2, 3), lost), WrongLook, ""},
-		{"the standbys are in sync only after the grant", Sync, with(crash, happens(InSync, 51, 1, 2, 3), lost), WrongLook, EveryCopyEnded},
-		{"the standby in sync crashes too", Sync, with(crash, happens(InSync, 45, 1, 3), happens(Crash, 51, 3), lost), WrongLook, EveryCopyEnded},
-		{"the standbys were in sync in an earlier term", Sync, with(inSync, active(1, 47, 0), happens(Crash, 52, 1), lost), WrongLook, EveryCopyEnded},
+		{"all nodes end", Async, with(gateIsListed(1, 2, 3), happens(Outage, 52, 1, 2, 3), lost), WrongLook, EveryCopyEnded},
 
 		{"a second holder", Async, with(crash, grantedInNextTerm("gate", 60)), TooManyHolders, EveryCopyEnded},
-		{"a second holder in sync mode", Sync, with(crash, inSync, grantedInNextTerm("gate", 60)), TooManyHolders, ""},
 		{"a refused release", Async, with(crash, gateIsRefused(60)), ReleaseRefused, EveryCopyEnded},
 		{"a lost release", Async, with(crash, gateIsListed(3), gateIsReleased(51), gateShows(7, 60)), WrongLook, EveryCopyEnded},
 		{"a release after the crash is lost", Async, with(crash, gateIsReleased(55), gateShows(7, 60)), WrongLook, ""},
@@ -169,6 +159,35 @@ func TestEveryCopyEnded(t *testing.T) {
 		{"a lost record that a standby had", Async, with(crash, anotherIsListed(50.2), onceRunsTwice(45, 60)), OnceTwice, ""},
 		{"a lost claim", Async, with(crash, resumedTwice), ResumedTwice, EveryCopyEnded},
 		{"a lower token", Async, with(crash, lowerToken(54)), TokenFalls, ""},
+	})
+}
+
+func TestStoredCopies(t *testing.T) {
+	crash := with(active(1, 0, 0), happens(Crash, 52, 1), active(2, 52.05, 0))
+	lostDisk := with(active(1, 0, 0), happens(Crash|LostDisk, 52, 1), active(2, 52.05, 0))
+	allCrash := happens(Crash|Outage, 52, 1, 2, 3)
+	powerCut := happens(Crash|Outage|PowerCut, 52, 1, 2, 3)
+	inSync := happens(InSync, 45, 1, 2, 3)
+	lost, returned := gateIsFree(60), gateShows(7, 60)
+	runLossCases(t, []lossCase{
+		{"the active node crashes without a standby in sync", Sync, with(crash, lost), WrongLook, ""},
+		{"all nodes stop", Sync, with(happens(Outage, 52, 1, 2, 3), lost), WrongLook, ""},
+		{"all nodes crash", Sync, with(allCrash, lost), WrongLook, ""},
+		{"all nodes lose power", Sync, with(powerCut, lost), WrongLook, ""},
+		{"a second holder", Sync, with(powerCut, grantedInNextTerm("gate", 60)), TooManyHolders, ""},
+		{"a lost record", Sync, with(powerCut, onceRunsTwice(51.5, 60)), OnceTwice, ""},
+
+		{"a release just before a power cut", Sync, with(powerCut, gateIsReleased(51.8), returned), WrongLook, ReleaseNotFlushed},
+		{"a release long before a power cut", Sync, with(powerCut, gateIsReleased(50.5), returned), WrongLook, ""},
+		{"a release just before a crash", Sync, with(allCrash, gateIsReleased(51.8), returned), WrongLook, ""},
+
+		{"standbys are in sync", Sync, with(lostDisk, inSync, lost), WrongLook, ""},
+		{"one standby is in sync", Sync, with(lostDisk, inSync, happens(OutOfSync, 47, 2), lost), WrongLook, ""},
+		{"no standby is in sync", Sync, with(lostDisk, inSync, happens(OutOfSync, 47, 2, 3), lost), WrongLook, EveryDiskLost},
+		{"the standbys fall behind after the grant", Sync, with(lostDisk, inSync, happens(OutOfSync, 51, 2, 3), lost), WrongLook, ""},
+		{"the standbys are in sync only after the grant", Sync, with(lostDisk, happens(InSync, 51, 1, 2, 3), lost), WrongLook, EveryDiskLost},
+		{"the standby in sync crashes too", Sync, with(lostDisk, happens(InSync, 45, 1, 3), happens(Crash, 51, 3), lost), WrongLook, EveryDiskLost},
+		{"the standbys were in sync in an earlier term", Sync, with(inSync, active(1, 47, 0), happens(Crash|LostDisk, 52, 1), lost), WrongLook, EveryDiskLost},
 	})
 }
 

@@ -26,6 +26,8 @@ const (
 	SlowLink                          // the links of the window's node are slow, or lose packets
 	HungDisk                          // a node's syncs don't return
 	FullDisk                          // the disks of the window's nodes have no room for new locks
+	PowerCut                          // the Crash of the window's nodes loses what their disks have not flushed
+	LostDisk                          // the Crash of the window's node loses its disk
 	Overload                          // many programs have waited for each CPU
 )
 
