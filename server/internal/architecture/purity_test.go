@@ -69,6 +69,8 @@ var pure = map[string]map[string][]string{
 			"Attr", "Any", "Bool", "Duration", "Int", "String", "Uint64",
 			"Level", "LevelDebug", "LevelInfo", "LevelWarn", "LevelError",
 		},
+		"iter":        {"Seq"},
+		"math":        {"MaxUint64"},
 		"math/bits":   nil,
 		"slices":      nil,
 		"strconv":     nil,

@@ -132,7 +132,6 @@ func TestPeersThatAreWrong(t *testing.T) {
 
 		// Who has lost the list must not serve beside the others.
 		{[]string{"--cluster-secret-file", secret}, []string{"--cluster-secret-file " + secret, "needs --peers", "give --peers, or remove --cluster-secret-file"}},
-		{[]string{"--replication=sync"}, []string{"--replication sync", "needs --peers", "remove --replication sync"}},
 
 		// A secret for each of the two.
 		{[]string{three, "--listen=10.0.0.1:5625", "--advertise=node1:5625"}, []string{"--listen 10.0.0.1:5625", "--secret-file"}},
@@ -163,7 +162,8 @@ func TestClusterWarnings(t *testing.T) {
 		{beyond("--secret-file="+secret, "--insecure"), []string{"INSECURE: :5625 is reachable from other machines, and everybody who reaches it can join the cluster"}},
 		{beyond("--cluster-secret-file="+secret, "--insecure"), []string{"need no secret"}},
 		{beyond("--insecure"), []string{"need no secret", "join the cluster"}},
-		{[]string{"--replication=sync", "--peers=127.0.0.1:5625"}, []string{"--replication sync changes nothing"}},
+		{[]string{"--replication=sync", "--peers=127.0.0.1:5625"}, nil},
+		{[]string{"--replication=sync"}, nil},
 		{[]string{"--heartbeat=300ms", "--failback-delay=manual"}, []string{"--failback-delay, --heartbeat: no effect without --peers"}},
 		{[]string{"--failure-timeout=2s"}, []string{"--failure-timeout: no effect"}},
 		{[]string{"--startup-timeout=2s"}, []string{"--startup-timeout: no effect"}},
