@@ -14,7 +14,7 @@ import (
 
 // These tests follow the steps under "Resetting the epoch" in docs/internals/edge-cases.md.
 
-// repairClock stops all nodes, removes their epochs, and starts them again.
+// repairClock stops all nodes, removes their epochs and the tables of sync mode, and starts them again.
 func (c *quorumCluster) repairClock(discardLogs bool) {
 	c.t.Helper()
 	for i := range c.nodes {
@@ -25,6 +25,7 @@ func (c *quorumCluster) repairClock(discardLogs bool) {
 			repair(c.t, 0, "Moved the log", "--discard-log", "--state-dir="+dir)
 		}
 		must(c.t, os.Remove(filepath.Join(dir, "epoch")))
+		must(c.t, os.RemoveAll(filepath.Join(dir, "table")))
 	}
 	c.startAll()
 }

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -124,15 +126,132 @@ func TestQuorumNodeOutlivesARefusedRemoval(t *testing.T) {
 	n.waitFor("an old file of the log can't be removed")
 	n.dial().acquire("meanwhile", "3600")
 	disk.mend()
-	_, err := rig.Until(patience, "the old file is gone", func() (bool, error) {
-		_, err := os.Stat(firstFile(dir))
-		return os.IsNotExist(err), nil
-	})
-	must(t, err)
+	awaitRemoval(t, firstFile(dir))
 	n.kill()
 	c := startIn(t, dir, "--replication=quorum").dial()
 	for _, key := range []string{"before", "meanwhile"} {
 		c.send("A %s -1 60", key)
 		c.want("T %s", key)
 	}
+}
+
+func TestNodeWithOnlyARecordDoesNotFlush(t *testing.T) {
+	t.Parallel()
+	var disk faultyDisk
+	c := disk.start(t, t.TempDir()).dial()
+	token := c.acquire("job", "60")
+	c.send("F job %d 3600 =done", token)
+	c.want("F job %d 3600", token)
+	disk.wantRest(t)
+}
+
+// handsOffWithin is what docs/guarantees.md promises of a node whose disk doesn't work.
+const handsOffWithin = 2 * time.Second
+
+// wantHandoff checks that node 0, whose disk has just got a fault, gives its role to node 1 and shows a problem.
+func (c *quorumCluster) wantHandoff(s *kept) {
+	c.t.Helper()
+	took := c.withAdmin(1).eventually("node 1 is active", func(s state) bool { return s.Cluster.Role == "active" })
+	c.t.Logf("the handoff took %v", took)
+	if took > handsOffWithin+tooLate {
+		c.t.Errorf("the handoff took %v", took)
+	}
+	s.check()
+	c.withAdmin(0).problem("disk")
+}
+
+// A badDisk returns a fault, and a function that ends the calls which hang.
+type badDisk func(t *testing.T) (fault, func())
+
+var badDisks = map[string]badDisk{
+	"writes fail":  func(*testing.T) (fault, func()) { return failing(unix.SYS_PWRITE64, syscall.EIO), func() {} },
+	"flushes fail": func(*testing.T) (fault, func()) { return failing(unix.SYS_FDATASYNC, syscall.EIO), func() {} },
+	"it hangs": func(t *testing.T) (fault, func()) {
+		hanging, resume := context.WithCancel(t.Context())
+		return func(diskCall) syscall.Errno {
+			<-hanging.Done()
+			return 0
+		}, resume
+	},
+}
+
+func TestActiveNodeWithABadDiskHandsOff(t *testing.T) {
+	t.Parallel()
+	for name, bad := range badDisks {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var disk faultyDisk
+			c := newCluster(t, defaultMode)
+			c.nodes[0] = launch(t, disk.under(t, c.command(0)))
+			c.start(1)
+			c.start(2)
+			c.awaitInSync(1, 2)
+			s := keepSome(t, c.answer)
+			fault, resume := bad(t)
+			disk.set(fault)
+			c.withAdmin(0).dial().send("A unconfirmed -1 1")
+			c.wantHandoff(s)
+
+			disk.mend()
+			resume()
+			c.withAdmin(0).eventually("the problem is gone", func(s state) bool { return !strings.Contains(fmt.Sprint(s.Problems), "disk") })
+			c.endAll(syscall.SIGKILL)
+			c.startAll()
+			s.check()
+		})
+	}
+}
+
+func TestSingleNodeAnswersOnlyWhenItsDiskWorks(t *testing.T) {
+	t.Parallel()
+	for name, bad := range badDisks {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var disk faultyDisk
+			n := disk.start(t, t.TempDir())
+			c := n.dial()
+			before := c.acquire("before", "3600")
+			fault, resume := bad(t)
+			disk.set(fault)
+			c.send("A meanwhile -1 3600")
+			n.problem("disk")
+			c.quiet(time.Second)
+
+			disk.mend()
+			resume()
+			meanwhile := c.grant("meanwhile")
+			n.kill()
+			c = startIn(t, n.dir).dial()
+			c.release("before", before)
+			c.release("meanwhile", meanwhile)
+		})
+	}
+}
+
+func TestNodeOutlivesARefusedRemovalOfItsOldTable(t *testing.T) {
+	t.Parallel()
+	var disk faultyDisk
+	n := disk.start(t, t.TempDir())
+	c := n.dial()
+	key := longKey(0)
+	token := c.acquire(key, "3600")
+	old := tableFile(t, n.dir)
+	disk.set(failing(unix.SYS_UNLINKAT, syscall.EBUSY))
+	c.renewFor(10<<20, key, token)
+	if tableFile(t, n.dir) == old {
+		t.Fatal("the node has begun no new file")
+	}
+	disk.mend()
+	awaitRemoval(t, old)
+	n.kill()
+	startIn(t, n.dir).dial().release(key, token)
+}
+
+func awaitRemoval(t *testing.T, file string) {
+	t.Helper()
+	_, err := rig.Until(patience, file+" is gone", func() (bool, error) {
+		_, err := os.Stat(file)
+		return os.IsNotExist(err), nil
+	})
+	must(t, err)
 }

@@ -15,6 +15,11 @@
 //   - values_test.go: odd numbers, keys and tokens
 //   - limits_test.go: floods, strangers, and those who do not read
 //   - room_test.go: limits on locks, waiters and memory
+//   - stored_test.go: what the default mode keeps, and for which peers a node waits
+//   - comeback_linux_test.go: an active node that restarts beside a dead peer
+//   - tablefiles_test.go: a stored table that is damaged, or of another mode
+//   - fulldisk_linux_test.go: the default mode on a small or full volume
+//   - faultydisk_linux_test.go, diskfaults_linux_test.go: disks that fail, hang or lack features
 //   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data
 //   - repair_test.go: the advice for a log that does not fit, and a repair that is repeated
 //   - volume_linux_test.go: a log on a volume of its own

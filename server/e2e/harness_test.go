@@ -203,7 +203,11 @@ type state struct {
 	Connections, Held, Waiting, Goroutines int
 	Stopping, Ready                        bool
 	Problems                               []string
-	Counts                                 struct {
+	Cluster                                struct {
+		Role   string
+		InSync []int `json:"in_sync"`
+	}
+	Counts struct {
 		Accepted int `json:"connections_accepted"`
 	}
 }

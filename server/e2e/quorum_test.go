@@ -60,6 +60,9 @@ type quorumCluster struct {
 	nodes []*process // nil: it does not run
 }
 
+// defaultMode gives the nodes of newCluster no --replication.
+const defaultMode = ""
+
 var portsUsed atomic.Int64
 
 // fixedAddr returns an address for a node that stops and starts. Its port is below those that the
@@ -102,9 +105,17 @@ func (c *quorumCluster) startAll() {
 	}
 }
 
-func (c *quorumCluster) start(i int) {
+func (c *quorumCluster) start(i int, flags ...string) {
 	c.t.Helper()
-	c.nodes[i] = launch(c.t, stiledCmd(stiled, c.dirs[i], "--replication="+c.mode, "--listen="+c.addrs[i], "--peers="+c.peers))
+	c.nodes[i] = launch(c.t, c.command(i, flags...))
+}
+
+func (c *quorumCluster) command(i int, flags ...string) *exec.Cmd {
+	all := []string{"--listen=" + c.addrs[i], "--peers=" + c.peers}
+	if c.mode != defaultMode {
+		all = append(all, "--replication="+c.mode)
+	}
+	return stiledCmd(stiled, c.dirs[i], append(all, flags...)...)
 }
 
 func (c *quorumCluster) end(i int, s os.Signal) {

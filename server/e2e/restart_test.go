@@ -30,14 +30,14 @@ func refusesToStart(t *testing.T, bin, dir string, status int, flags []string, p
 	}
 }
 
-// After kill -9 and a restart all locks are free, and tokens go on above the
+// In async mode, after kill -9 and a restart all locks are free, and tokens go on above the
 // old ones.
 func TestKillAndRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	last := uint64(0)
 	for range 4 {
-		n := startIn(t, dir)
+		n := startIn(t, dir, "--replication=async")
 		a, b := n.dial(), n.dial()
 		for _, key := range []string{"one", "two", "three"} {
 			token := a.acquire(key, "3600")
@@ -98,13 +98,6 @@ func TestRestoredStateDirectory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			file := filepath.Join(dir, "epoch")
-			write := func(content string) {
-				t.Helper()
-				if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
 			if months != 0 {
 				writeEpoch(t, dir, time.Now().AddDate(0, months, 0))
 			}
@@ -113,8 +106,8 @@ func TestRestoredStateDirectory(t *testing.T) {
 				t.Helper()
 				n := startIn(t, dir)
 				c := n.dial()
-				for _, key := range []string{"one", "two", "three"} {
-					token := c.acquire(key, "3600")
+				for range 3 {
+					token := c.acquire(fmt.Sprint("after", last), "3600")
 					if token <= last {
 						t.Errorf("token %d after %d", token, last)
 					}
@@ -123,13 +116,12 @@ func TestRestoredStateDirectory(t *testing.T) {
 				n.kill()
 			}
 			grants()
-			backup, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			backup := t.TempDir()
+			must(t, os.CopyFS(backup, os.DirFS(dir)))
 			for range 3 {
 				grants()
-				write(string(backup))
+				must(t, os.RemoveAll(dir))
+				must(t, os.CopyFS(dir, os.DirFS(backup)))
 			}
 		})
 	}
@@ -181,7 +173,7 @@ func TestDamagedEpochFile(t *testing.T) {
 	if err := os.WriteFile(file, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if token := startIn(t, dir).dial().acquire("k", "30"); token <= first {
+	if token := startIn(t, dir).dial().acquire("next", "30"); token <= first {
 		t.Errorf("token %d after %d", token, first)
 	}
 }
@@ -212,7 +204,7 @@ func TestClockAgainstTheBuild(t *testing.T) {
 	n := startIn(t, dir)
 	first := n.dial().acquire("k", "30")
 	n.kill()
-	if token := startBin(t, future, dir).dial().acquire("k", "30"); token <= first {
+	if token := startBin(t, future, dir).dial().acquire("next", "30"); token <= first {
 		t.Errorf("token %d after %d", token, first)
 	}
 }

@@ -38,9 +38,10 @@ func TestTheManualListsTheFilesOfTheStateDirectory(t *testing.T) {
 			return nil
 		}))
 	}
-	n := startIn(t, dir, "--replication=quorum")
-	n.kill()
-	check()
-	repair(t, 0, "", "--discard-log", "--state-dir="+dir)
-	check()
+	for _, mode := range []string{"sync", "quorum"} {
+		startIn(t, dir, "--replication="+mode).kill()
+		check()
+		repair(t, 0, "", "--discard-log", "--state-dir="+dir)
+		check()
+	}
 }

@@ -51,9 +51,10 @@ func TestStop(t *testing.T) {
 				nc.Close()
 				t.Error("somebody listens still")
 			}
-			// The next start finds all free, and is above.
-			n = startIn(t, n.dir)
-			if next := n.dial().acquire("k", "30"); next <= token {
+			// The next start has the lock but none of its waiters, and is above.
+			c := startIn(t, n.dir).dial()
+			c.release("k", token)
+			if next := c.acquire("k", "30"); next <= token {
 				t.Errorf("token %d after %d", next, token)
 			}
 		})

@@ -52,6 +52,12 @@ func withVolume(t *testing.T, dir, kind string) string {
 	t.Helper()
 	mountPoint := filepath.Join(dir, "wal")
 	must(t, os.Mkdir(mountPoint, 0o700))
+	return filepath.Dir(mountVolume(t, mountPoint, kind))
+}
+
+// mountVolume returns the path under which a directory is a volume.
+func mountVolume(t *testing.T, mountPoint, kind string) string {
+	t.Helper()
 	cmd := exec.Command("/proc/self/exe", kind, mountPoint)
 	cmd.Env = append(rig.Environ(), helperEnv+"=volume")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
@@ -73,7 +79,7 @@ func withVolume(t *testing.T, dir, kind string) string {
 	if said != "the volume is ready\n" {
 		need.SkipOrFail(t, "this test needs mounts in a user namespace: ", said, err)
 	}
-	return fmt.Sprintf("/proc/%d/root%s", cmd.Process.Pid, dir)
+	return fmt.Sprintf("/proc/%d/root%s", cmd.Process.Pid, mountPoint)
 }
 
 // wantOnlyOnVolume checks where the files of the log are.
