@@ -105,6 +105,9 @@ func (c *cluster) atVersion(want int) {
 
 var allModes = []string{"async", "sync", "quorum"}
 
+// unnamedMode is that of nodes without --replication: async in the release 9e581772, and sync since.
+const unnamedMode = "default"
+
 // releasedCluster returns three nodes of the latest release, with a cluster secret and an admin secret, and starts none.
 // It has a long failure timeout: a failover in async mode may lose a lock, and a busy machine must not cause one.
 func releasedCluster(t *testing.T, mode string) *cluster {
@@ -113,8 +116,11 @@ func releasedCluster(t *testing.T, mode string) *cluster {
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-cluster\n"), 0o600))
 	admin := filepath.Join(t.TempDir(), "admin")
 	ok(t, os.WriteFile(admin, []byte(adminSecret), 0o600))
-	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--admin-secret-file="+admin,
-		"--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
+	flags := []string{"--cluster-secret-file=" + secret, "--admin-secret-file=" + admin, "--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms"}
+	if mode != unnamedMode {
+		flags = append(flags, "--replication="+mode)
+	}
+	c := newCluster(t, 3, false, flags...)
 	program := released(t, "stiled")
 	for _, n := range c.Nodes() {
 		n.Binary = program
@@ -157,7 +163,7 @@ func (c *cluster) tableHas(entries map[string]string) {
 // call fails, no lock is lost, and the queue keeps its order.
 func TestUpgradeRolling(t *testing.T) {
 	t.Parallel()
-	for _, mode := range allModes {
+	for _, mode := range append(allModes, unnamedMode) {
 		for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
 			t.Run(fmt.Sprint(mode, order), func(t *testing.T) {
 				t.Parallel()
