@@ -269,8 +269,8 @@ func TestStoppedProcess(t *testing.T) {
 	first.Cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// A node that is killed and started again serves its client, with greater
-// tokens.
+// A node that is killed and started again serves its client, with its lock and
+// with greater tokens.
 func TestKilledAndStartedAgain(t *testing.T) {
 	dir := t.TempDir()
 	addr, err := ports.Addr("127.0.0.1")
@@ -282,13 +282,11 @@ func TestKilledAndStartedAgain(t *testing.T) {
 	before := acquire(t, c, "k", client.Lease(time.Minute))
 	n.Kill()
 	startNode(t, "--listen", n.Addr, "--state-dir", dir)
-	after := acquire(t, c, "k", client.Wait(30*time.Second))
+	after := acquire(t, c, "other", client.Wait(30*time.Second))
 	if after.Token() <= before.Token() {
 		t.Errorf("token %d after %d", after.Token(), before.Token())
 	}
-	if err := before.Release(t.Context()); !errors.Is(err, client.ErrNotHeld) {
-		t.Errorf("release of a lock that ended with its node: %v, want ErrNotHeld", err)
-	}
+	release(t, before)
 	release(t, after)
 }
 

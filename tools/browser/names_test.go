@@ -22,7 +22,7 @@ func TestThePageShowsTheModeAndWholePodNames(t *testing.T) {
 	browser := newBrowser(t)
 	for _, width := range []int64{1280, 360} {
 		p := open(t, browser, n.Admin, view(width, 900))
-		p.shows("#nodes-note", "replication mode async")
+		p.shows("#nodes-note", "replication mode sync")
 		p.shows("#list .chip", names...)
 		cut := eval[[]string](p, `[...document.querySelectorAll('.chip')].
 			filter(e => e.scrollWidth > e.clientWidth || e.getBoundingClientRect().right > innerWidth).map(e => e.textContent)`)

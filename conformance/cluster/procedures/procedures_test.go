@@ -2,7 +2,7 @@ package procedures
 
 import "testing"
 
-var modes = []string{"async", "quorum"}
+var modes = []string{"sync", "quorum"}
 
 // Each cluster begins with the machines 1, 2 and 3.
 var procedures = []struct {
@@ -43,10 +43,12 @@ func TestProceduresKeepLocks(t *testing.T) {
 		}
 	}
 	for name, change := range changesOfTwoNodes {
-		t.Run(name+"/async", func(t *testing.T) {
-			t.Parallel()
-			change.follow(t, "async").checkOutcome()
-		})
+		for _, mode := range []string{"sync", "async"} {
+			t.Run(name+"/"+mode, func(t *testing.T) {
+				t.Parallel()
+				change.follow(t, mode).checkOutcome()
+			})
+		}
 	}
 }
 

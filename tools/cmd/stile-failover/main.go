@@ -20,7 +20,7 @@ import (
 
 type flags struct {
 	Stiled      string        `default:"bin/stiled" type:"existingfile" help:"The node to start."`
-	Replication string        `enum:"async,sync,quorum" default:"async" help:"Mode of the nodes in kill, partition, pause and stop: ${enum} (${default})."`
+	Replication string        `enum:"async,sync,quorum" default:"sync" help:"Mode of the nodes in kill, partition, pause and stop: ${enum} (${default})."`
 	Rounds      int           `default:"20" help:"Rounds of each experiment (${default})."`
 	Interval    time.Duration `default:"1ms" help:"Pause between two acquires, and so the precision of the times (${default})."`
 	Seed        uint64        `help:"Seed for the moments of the failures (random)."`

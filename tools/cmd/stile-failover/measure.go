@@ -267,7 +267,7 @@ func (r *report) partition() error {
 
 // lose kills the active while it answers as fast as it can.
 func (r *report) lose(name string, sync bool) error {
-	var flags []string
+	flags := []string{"--replication=async"}
 	if sync {
 		flags = []string{"--replication=sync"}
 	}

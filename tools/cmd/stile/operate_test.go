@@ -686,7 +686,7 @@ func TestIncompatiblePeer(t *testing.T) {
 
 func TestStatusNamesTheReplicationMode(t *testing.T) {
 	out := run(t, startNode(t).env(), "status").stdout
-	if !strings.Contains(out, "\nReplication mode: async\n") {
+	if !strings.Contains(out, "\nReplication mode: sync\n") {
 		t.Error(out)
 	}
 }

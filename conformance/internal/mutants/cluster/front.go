@@ -91,6 +91,7 @@ func (f *front) run(stiled string) (int, error) {
 	f.begin()
 	node := exec.Command(stiled, append([]string{
 		"--listen", f.real, "--advertise", f.self, "--peers", f.list(), "--state-dir", filepath.Join(f.dir, "node"), "--admin=off",
+		"--replication=async", // some faults need a node that restarts empty
 	}, f.flags()...)...)
 	node.Stderr, node.SysProcAttr = os.Stderr, withParent()
 	if err := node.Start(); err != nil {
