@@ -45,6 +45,7 @@ type Loop struct {
 	frames    chan func(now time.Duration) // of the stream; posts come first
 	wake      chan struct{}                // the member is to be called soon
 	stored    chan struct{}                // the table's files have made progress
+	turn sync.Mutex // held during each pass, and for good once the loop has ended
 	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
 
 	failed   chan error
@@ -64,7 +65,7 @@ type Loop struct {
 	kickedAt replication.Position // see tick
 }
 
-// run is the only goroutine that calls the member.
+// run is the goroutine that calls the member. Only noteStored takes a turn in its place.
 func (l *Loop) run() {
 	defer close(l.ended)
 	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
@@ -74,6 +75,7 @@ func (l *Loop) run() {
 	for {
 		select {
 		case <-l.quit:
+			l.turn.Lock()
 			l.tokens.endWatch()
 			l.links.lastHello = l.member.Hello()
 			return
@@ -101,6 +103,12 @@ func (l *Loop) run() {
 // before the member has noticed the pause. Not every f makes it look at the clock, so the node gets the time of its
 // last look.
 func (l *Loop) pass(f func(time.Duration)) {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.passInTurn(f)
+}
+
+func (l *Loop) passInTurn(f func(time.Duration)) {
 	now := l.cfg.Clock()
 	l.busySince.Store(int64(now))
 	defer l.busySince.Store(0)

@@ -129,6 +129,7 @@ func (l *Loop) Start(node Node, admission *admit.Node) {
 	l.member.Tick(now)
 	node.Passed(l.member.LastLook())
 	l.passOnRole()
+	l.startTableWriter()
 	go l.run()
 }
 

@@ -12,7 +12,7 @@ const peerWait = 30 * time.Second
 // BootClock is the default of Config.Clock. On Linux it is the same for all processes of a boot.
 func BootClock() time.Duration { return clock() }
 
-// startPriority makes the member of a node that decides without a majority, and starts the writer of its table.
+// startPriority makes the member of a node that decides without a majority.
 func (l *Loop) startPriority(env environment, now time.Duration) {
 	cfg, table := l.memberConfig(), l.cfg.Table
 	if table != nil {
@@ -25,12 +25,24 @@ func (l *Loop) startPriority(env environment, now time.Duration) {
 	}
 	if table != nil {
 		table.Attach(l.node, table.Kick)
-		l.writers.Go(func() { table.Run(l.ended, l.noteStored) })
 	}
 }
 
-// noteStored has the loop look at the state of the table's files. It does not block.
+// startTableWriter comes when the loop is about to run.
+func (l *Loop) startTableWriter() {
+	if l.cfg.Table != nil {
+		l.writers.Go(func() { l.cfg.Table.Run(l.ended, l.noteStored) })
+	}
+}
+
+// noteStored tells the member of the state of the table's files. Answers wait for that, and waking the loop would take
+// longer than the call. So the loop does it only if it is busy anyway.
 func (l *Loop) noteStored() {
+	if l.turn.TryLock() {
+		l.passInTurn(l.passOnStored)
+		l.turn.Unlock()
+		return
+	}
 	select {
 	case l.stored <- struct{}{}:
 	default:

@@ -56,20 +56,32 @@ func (w *Writer) work(quit <-chan struct{}, progressed func()) {
 			return
 		case <-w.kicked:
 		}
-		if w.step(progressed) {
-			w.Kick()
+		for w.step(progressed) && !isClosed(quit) {
 		}
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 
 // step writes a batch, and flushes if that is due. It reports whether more may be due.
 func (w *Writer) step(progressed func()) (more bool) {
 	w.mu.Lock()
+	before := w.State(0)
 	more = w.Write()
 	flush, due := w.BeginFlush()
 	w.arm()
+	after := w.State(0)
 	w.mu.Unlock()
-	progressed()
+	if after != before {
+		progressed()
+	}
 	if !due {
 		return more
 	}
