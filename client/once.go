@@ -69,10 +69,10 @@ type OnceResult struct {
 // --max-lease. A longer period is refused with [ErrInvalid], and fn isn't called.
 // To find that out, the client briefly acquires key + "#max" as a reader.
 //
-// With servers in quorum mode fn succeeds once per period, unless its machine dies or
-// loses the lock before the record is made. Other servers forget the record if all of
-// them restart at the same time, may lose it in a failover, and don't have it on the
-// other side of a network partition. What must not happen twice needs the token: have
+// fn succeeds once per period, unless its machine dies or loses the lock before the
+// record is made. Without quorum mode, the other side of a network partition doesn't
+// have the record. In async mode, a failover or a restart of all servers can lose
+// the record too. What must not happen twice needs the token: have
 // whatever fn writes to refuse a lower one, and keep there what is done.
 //
 // With [Share], fn runs once for each permit. Then, and with servers without the profile

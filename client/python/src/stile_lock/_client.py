@@ -761,7 +761,7 @@ class Client(BaseClient):
 
         After the work a record stays on the key until the period ends (SPEC.md 13.23). If the work fails, the next
         caller runs it. If its machine dies, the key is free when the lease ends. The machines' clocks must agree within
-        5 seconds. Without quorum mode the work can run twice after a restart of all servers, a failover or a partition.
+        5 seconds. The work can run twice in split brain, and in async mode also after a restart or a failover.
 
         Args:
             period: "minute", "hour", "day", "week" (from Monday), "month", or minutes that divide an hour, such as

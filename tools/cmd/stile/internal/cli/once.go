@@ -42,7 +42,7 @@ If the command fails, the next machine that asks runs it again. If the machine d
 
 For a job that cron or a timer starts, use an aligned period: --every 15minutes begins at :00, :15, :30 and :45, and --every day at midnight, also with daylight saving time. Choose the longest period that fits between two starts, such as --every hour for a job every 6 hours. A duration like --every 15m counts from the start of stile, or from the end of its wait. A late run can therefore block the next run: if the run for 10:00 starts at 10:01, the run at 10:15 is skipped. Only 5 seconds of lateness are tolerated. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease. A week needs a limit of 168h, and a month needs 744h.
 
-The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while another machine runs the command. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
+The command can still run twice: servers without --replication quorum grant KEY on both sides of a network partition, and servers with --replication async can forget their locks in a crash or a restart. A paused machine may resume while another machine runs the command. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
 Signals, the lease and leftover processes work as in stile lock. If you press Ctrl+C, or stile gets SIGTERM, SIGINT, SIGQUIT or SIGHUP, the run doesn't count, even if the command exits with 0. Another machine can then run the command, and stile exits with 128+N.
 

@@ -667,7 +667,7 @@ public final class Stile implements AutoCloseable {
    * a caller cannot tell done from running, and gets {@link OnceResult.Busy} for both. Time without
    * an active server then extends the period.
    *
-   * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
+   * <p>Servers that lose their locks, as in split brain, let the work run again. Work that must
    * never happen twice needs the fencing token.
    *
    * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
