@@ -110,7 +110,7 @@ func TestDockerRun(t *testing.T) {
 		t.Fatal("docs/install.md has no docker run")
 	}
 	c := settings(t, strings.Fields(line[2]), nil, strings.NewReplacer())
-	if c.Replication != "quorum" || !strings.Contains(line[1], "-v stile:/var/lib/stile") {
+	if c.Replication != "sync" || !strings.Contains(line[1], "-v stile:/var/lib/stile") {
 		t.Errorf("a restart of the container frees its locks: %s", line[0])
 	}
 	if !strings.Contains(line[1], "--restart always") {

@@ -159,6 +159,7 @@ func (c combination) checkNode() {
 		c.want("cluster secrets", len(node.ClusterSecret.All()), 1)
 	}
 	c.want("quorum mode", node.Replication == "quorum", !c.has("mode"))
+	c.want("sync mode", node.Replication == "sync", c.has("mode: sync"))
 	c.want("TLS", node.TLS != nil, c.has("tls"))
 	c.want("mTLS", node.TLSClientCA != "", c.has("clientCertificates"))
 	c.want("HTTP", node.HTTP == ":5627", c.has("http"))

@@ -70,13 +70,17 @@ func TestKubernetesGuideUpgrades(t *testing.T) {
 			upgrade[file+1] = filepath.Join(dir, upgrade[file+1])
 		}
 		args = slices.Concat(args, upgrade[4:reuse], upgrade[reuse+1:])
-		set := renderInstall(t, args).set.Spec
+		values := args
+		if strings.Contains(match[0], "firstNodeOnly") {
+			values = slices.Concat(args, []string{"--set", "mode=sync"})
+		}
+		set := renderInstall(t, values).set.Spec
 		if !reflect.DeepEqual(set.VolumeClaimTemplates, volumes) && !strings.Contains(match[0], "storage.size") {
 			t.Errorf("Kubernetes refuses %s, because it changes the volumes", match[0])
 		}
 		got = append(got, fmt.Sprintf("%d of %s", *set.Replicas, path.Base(set.Template.Spec.Containers[0].Image)))
 	}
-	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
+	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "1 of stile:2", "3 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the pods after each upgrade are %q, want %q", got, want)
 	}

@@ -79,6 +79,20 @@ func TestChartRestartsOnlyWhenNeeded(t *testing.T) {
 	}
 }
 
+func TestChartStartsTheFirstNodeAlone(t *testing.T) {
+	all := renderChart(t, "mode: sync, replicas: 1", "mode: sync, firstNodeOnly: true", "mode: sync")
+	single, first, grown := all[0], all[1], all[2]
+	if args := fmt.Sprint(single.set.Spec.Template.Spec.Containers[0].Args); strings.Contains(args, "--replication") {
+		t.Errorf("a single node names a mode, so it can't return to the previous image: %s", args)
+	}
+	if *first.set.Spec.Replicas != 1 || !strings.Contains(first.files.Data["stile-0.yaml"], "stile-2.locks.svc") {
+		t.Errorf("want one pod with the list of three, got %d with %s", *first.set.Spec.Replicas, first.files.Data["stile-0.yaml"])
+	}
+	if !reflect.DeepEqual(first.set.Spec.Template, grown.set.Spec.Template) {
+		t.Error("the first pod restarts while the empty pods start")
+	}
+}
+
 // wantTemplateError renders a chart. An empty text wants no error.
 func wantTemplateError(t *testing.T, dir, values, text string) {
 	t.Helper()
@@ -109,6 +123,7 @@ func TestChartRefusesValues(t *testing.T) {
 		"podSecurityContext.runAsUser=0":   "runAsNonRoot=false",
 		"accounts.a.certificate=a":         "set tls.clientCertificates=true",
 		"settings.replication=sync":        "settings.replication is decided by the chart",
+		"firstNodeOnly=true":               "only for sync mode",
 		"mode=sync,leaving=1":              "only for quorum mode",
 		"leaving=3":                        "less than replicas",
 		"service.nodePort=30625":           "set service.type",
@@ -165,8 +180,11 @@ func TestChartKeepsItsSecretAsTheExistingOne(t *testing.T) {
 
 // `helm template` looks nothing up, so this chart takes the cluster's StatefulSet from its values.
 func TestChartRefusesChanges(t *testing.T) {
-	sets := renderChart(t, "replicas: 5", "leaving: 2", "replicas: 5, mode: sync")
+	sets := renderChart(t, "replicas: 5", "leaving: 2", "replicas: 5, mode: sync",
+		"replicas: 1, mode: sync", "mode: sync, firstNodeOnly: true", "replicas: 1")
 	const rolledOut = "set.status.updatedReplicas=5,set.status.readyReplicas=5"
+	const listens = "mode=sync,set.status.updateRevision=new,pod.metadata.labels.controller-revision-hash=new," +
+		"pod.status.containerStatuses[0].name=stiled,pod.status.containerStatuses[0].started=true"
 	for i, cases := range []map[string]string{{
 		"replicas=7":                    "",
 		"leaving=2":                     "",
@@ -181,15 +199,29 @@ func TestChartRefusesChanges(t *testing.T) {
 		rolledOut + ",set.metadata.generation=2": "may still count",
 		"set.status.readyReplicas=5":             "scale statefulset stile --replicas=3`",
 	}, {
-		"mode=sync,replicas=2": "",
-		"mode=sync,replicas=1": "replicas=1 needs a stop",
+		"mode=sync,replicas=2":         "",
+		"mode=sync,replicas=1":         "replicas=1 needs a stop",
+		"mode=sync,firstNodeOnly=true": "would stop all but one",
+	}, {
+		"mode=sync,replicas=1":         "",
+		"mode=sync,firstNodeOnly=true": "",
+		listens:                        "first `--set replicas=3,firstNodeOnly=true`",
+	}, {
+		listens:                                "",
+		"mode=sync,replicas=1":                 "",
+		"mode=sync":                            "doesn't listen",
+		listens + ",set.metadata.generation=2": "doesn't listen",
+		listens + ",set.status.updateRevision=newer":               "doesn't listen",
+		listens + ",pod.status.containerStatuses[0].started=false": "doesn't listen",
+	}, {
+		"replicas=3": "replicas=3 needs a stop",
 	}} {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{
 			"Chart.yaml":            read(t, chartDir+"/Chart.yaml"),
-			"values.yaml":           read(t, chartDir+"/values.yaml") + read(t, yamlFile(t, object{"set": sets[i].set})),
+			"values.yaml":           read(t, chartDir+"/values.yaml") + read(t, yamlFile(t, object{"set": sets[i].set, "pod": object{}})),
 			"templates/_checks.tpl": read(t, chartDir+"/templates/_checks.tpl"),
-			"templates/check.yaml":  `{{ include "stile.checkChange" (list .Values .Values.set) }}`,
+			"templates/check.yaml":  `{{ include "stile.checkChange" (list .Values .Values.set .Values.pod) }}`,
 		})
 		for values, text := range cases {
 			wantTemplateError(t, dir, values, text)

@@ -58,8 +58,8 @@ func TestExampleSettings(t *testing.T) {
 		t.Errorf("as it is, the example is %+v", c)
 	}
 
-	if c.Replication != "async" {
-		t.Errorf("the example changes the default mode to %s", c.Replication)
+	if c.Replication != "sync" || strings.Contains(example, "\nreplication:") {
+		t.Errorf("the example names the mode %s, and not the default", c.Replication)
 	}
 	durable := strings.Replace(example, "\n#replication:", "\nreplication:", 1)
 	c = settings(t, []string{"--config", write(durable)}, nil, strings.NewReplacer())

@@ -1,8 +1,8 @@
 # Stile is not published yet, and a registry's image with the default name is not ours.
 # Build your own image first, as ../kubernetes/stile.yaml describes.
 #
-# The three nodes of ../kubernetes/stile.yaml in quorum mode: no lock has two holders, and
-# locks outlast the restart of all pods. Make the secrets of that file, then:
+# The three nodes of ../kubernetes/stile.yaml in quorum mode: no lock has two holders, even
+# in a network partition. Make the secrets of that file, then:
 #
 #   kubectl apply -k .
 #
@@ -17,8 +17,8 @@
 #
 # Kubernetes can't change the volumes of a StatefulSet, and a change of the mode needs a stop
 # of all nodes. Coming from another mode, first run
-# `kubectl delete statefulset stile --cascade=foreground`, which frees all locks, and enlarge
-# the claims.
+# `kubectl delete statefulset stile --cascade=foreground`, and delete the claims, which frees
+# all locks.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../kubernetes]

@@ -1,7 +1,8 @@
 # Stile is not published yet, and a registry's image with the name below is not ours.
 # Run `make image IMAGE=NAME` in a clone, push the image to your registry, and name it below.
 #
-# Three nodes in async mode. If in doubt, choose ../kubernetes-quorum instead.
+# Three nodes in the default mode, sync: locks outlast the restart of all pods. To rule out
+# split brain too, choose ../kubernetes-quorum instead.
 #
 # First make the secrets, in the namespace of your choice: for clients, for operators who may
 # force-release locks, for monitoring (read-only, optional), and for the nodes among themselves.
@@ -25,6 +26,9 @@
 #
 # An upgrade restarts one node at a time, lowest priority first, and waits until it is
 # ready, that is, until it has the whole lock table.
+#
+# The volumes hold the locks. Never restore one from a snapshot. To replace one, check that
+# the other pods are ready, and delete its claim and its pod.
 #
 # To change secrets or certificates, change the secret `stile`. Its files reach the pods
 # in a minute or two, and each node reloads them by itself. No client is disconnected.
@@ -208,4 +212,4 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            storage: 64Mi # one small file; most providers round up
+            storage: 64Mi # about 150,000 locks; most providers round up

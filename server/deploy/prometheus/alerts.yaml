@@ -19,7 +19,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "No node of {{ $labels.job }} grants locks"
-          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them; all locks are then free, except with --replication quorum, and new tokens are greater than the old ones. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them, and if they run, check the network, the cluster secret and the certificates. Only if they are lost for good, see stiled --force-new-cluster. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
+          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them, and a node with an empty state directory last; in async mode all locks are then free, and new tokens are greater than the old ones. A node 'may lack confirmed locks': start the node that it names, or it serves after 30 s. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them, and if they run, check the network, the cluster secret and the certificates. Only if they are lost for good, see stiled --force-new-cluster. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
       - alert: StileTwoActives
         expr: sum by (job) (stile_role{role="active"}) > 1
         for: 30s
@@ -46,7 +46,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} was started {{ $value }} times in an hour"
-          runbook: "The last log lines before each start have the reason. If there is none, the process was killed: out of memory, a failed liveness probe, or the watchdog of the service manager. `stile status` (UP) shows how long it has been running. A node without peers loses all locks at each restart, except in quorum mode. In a cluster, stop the node until the reason is found, if another one serves."
+          runbook: "The last log lines before each start have the reason. If there is none, the process was killed: out of memory, a failed liveness probe, or the watchdog of the service manager. `stile status` (UP) shows how long it has been running. In async mode, a node without peers loses all locks at each restart. In a cluster, stop the node until the reason is found, if another one serves."
       - alert: StileSteppedDown
         expr: increase(stile_step_downs_total[1h]) > 0
         labels: {severity: ticket}
@@ -65,7 +65,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "No standby of {{ $labels.instance }} is in sync"
-          runbook: "In sync mode, new grants are lost if the active node fails. In quorum mode, no grant is lost, but answers are slow. `stile status` shows whether the standbys run and are reachable, their LAG, and IN SYNC. Start those that are down. If one lags, check its CPU and the network to the active node; it is in sync again once it has caught up. Don't stop the active node meanwhile."
+          runbook: "In sync mode, only the active node has the new grants: if it fails, a standby waits 30 s for it, and then serves without them. In quorum mode, no grant is lost, but answers are slow. `stile status` shows whether the standbys run and are reachable, their LAG, and IN SYNC. Start those that are down. If one lags, check its CPU and the network to the active node; it is in sync again once it has caught up. Don't stop the active node meanwhile."
       - alert: StileReplicationLag
         # Without a quorum, the metric of a standby that is steadily 8 s behind rises from 0 to 8 again and again.
         # `for` is longer than the range, so that a single peak raises no alert.
@@ -100,14 +100,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} can't write its state directory"
-          runbook: "The disk is full or read-only, or rights are missing: the log has the error. The node can't become active; an active node serves until its fencing tokens run out, then hands its role off. In quorum mode, a node whose disk hangs serves no clients and counts for no majority. Free some space in --state-dir, or fix the rights: the node retries by itself. `stile status` shows which other nodes could take over."
+          runbook: "The disk is full or read-only, or rights are missing: the log has the error. The node can't become active. In sync mode, an active node hands its role off, and without a standby its answers wait. In async mode, an active node serves until its fencing tokens run out, then hands its role off. In quorum mode, a node whose disk hangs serves no clients and counts for no majority. Free some space in --state-dir, or fix the rights: the node retries by itself. `stile status` shows which other nodes could take over."
       - alert: StileNextGrantSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(stile_next_grant_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "1% of the waiting clients of {{ $labels.job }} get a free key later than {{ $value | humanizeDuration }} after its release"
-          runbook: "`stile top` shows grants per second and the longest queues. The active node lacks CPU, or in sync mode a standby confirms slowly: compare with stile_replication_lag_seconds, and stop a standby that slows down the others. In quorum mode, a majority of the disks may be slow: see stile_wal_write_seconds. A client that does not read its replies delays only itself."
+          runbook: "`stile top` shows grants per second and the longest queues. The active node lacks CPU, or in sync mode its disk or its only standby in sync is slow, which `stile status` reports as a problem. In quorum mode, a majority of the disks may be slow: see stile_wal_write_seconds. A client that does not read its replies delays only itself."
       - alert: StileManyLeasesExpire
         expr: >-
           sum by (job) (rate(stile_grants_ended_total{reason="expired"}[15m]))

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs after the deb or the rpm is installed or upgraded.
 #
-# It doesn't enable or restart the service: a restart frees the locks of a single
+# It doesn't enable or restart the service: a restart interrupts the clients of a single
 # node, and a cluster is upgraded one node at a time. Minor problems only print a
 # warning.
 set -e
@@ -37,7 +37,7 @@ elif [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	if systemctl is-active --quiet stiled.service; then
 		echo "stile: the old stiled still runs; when it suits, one node after the other: systemctl restart stiled"
-		echo "stile: the restart frees all locks if this node has no peers and is not in quorum mode"
+		echo "stile: the restart frees all locks if this node has no peers, and has not stored them in table or wal of its state directory"
 		echo "stile: in a cluster, wait for each node before the next: timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'"
 	else
 		echo "stile: settings are in /etc/stile/stiled.yaml; to start: systemctl enable --now stiled"

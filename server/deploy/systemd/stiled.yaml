@@ -19,10 +19,10 @@ listen: 127.0.0.1:5625
 admin: 127.0.0.1:5626
 state-dir: /var/lib/stile
 
-# By default, a restart of a single node frees all locks. In quorum mode, the node keeps
-# them in `state-dir`. The restart that changes the mode frees them one last time. In a
-# cluster, all nodes need the same mode: stop all of them before you change it. If in doubt,
-# choose quorum mode.
+# By default, the node keeps its locks in `state-dir`, so they survive a restart. Quorum
+# mode also rules out split brain in a cluster, but needs a majority of the nodes. Async mode
+# is faster, but a restart frees its locks. All nodes need the same mode. To change to or from
+# quorum mode, which frees all locks, stop all nodes and run `stiled --discard-log` on each.
 #
 #replication: quorum
 
@@ -101,16 +101,16 @@ state-dir: /var/lib/stile
 #  - 10.0.0.3:5625
 #cluster-secret-file: /etc/stile/secrets/cluster
 
-# For a cluster that is not in quorum mode: a starting node that hears from no peer becomes
-# active after this time, with no locks. The default is 1s. Allow for the time that the
-# network needs after a reboot.
+# For a cluster that is not in quorum mode: a starting node that hears from no peer waits
+# at least this long before it becomes active. The default is 1s, but in the default mode, a
+# node that may lack locks waits 30s. Allow for the time that the network needs after a reboot.
 #
 #startup-timeout: 30s
 
 # TLS, for clients, nodes and the admin port beyond this machine: the certificate of this
 # node, followed by its intermediates; its key; the authority of clients' and nodes'
 # certificates. In a cluster, stop all nodes before you turn TLS on or off, which frees all
-# locks except in quorum mode. The group stile can't read certbot's files, so copy them in
+# locks in async mode. The group stile can't read certbot's files, so copy them in
 # its deploy hook:
 #
 #   cd "$RENEWED_LINEAGE" && install -m 640 -g stile fullchain.pem /etc/stile/secrets/node.pem &&

@@ -10,6 +10,10 @@ replicas: 3
 # five nodes to three, upgrade with replicas=3 and leaving=2, and then with leaving=0.
 leaving: 0
 
+# Runs only the first pod, which has the locks, while a single node in sync mode grows. To go from one
+# node to three, upgrade with replicas=3 and firstNodeOnly=true, and then with firstNodeOnly=false.
+firstNodeOnly: false
+
 image:
   # Stile is not published yet, and an image of this name in a registry is not ours.
   # Run `make image IMAGE=NAME` in a clone, push the image to your registry, and name it here.
@@ -76,14 +80,14 @@ accounts: {}
 # Further settings of stiled, such as max-lease: 1h. A change restarts the pods.
 settings:
   log-format: json
-  # When a pod starts, its network may not work yet. Without a quorum, a node that reaches no peer
-  # becomes active after this time.
+  # When a pod starts, its network may not work yet, and a sidecar may refuse connections. Without a
+  # quorum, a node that reaches no peer waits this long before it becomes active.
   startup-timeout: 30s
 
 # The volume of each node. Kubernetes can't change these values of an existing StatefulSet:
 # see "Enlarge the volumes" in the chart's README.
 storage:
-  # In quorum mode, twice the memory limit is enough for as many locks as the memory holds.
+  # Twice the memory limit is enough for as many locks as the memory holds.
   size: 2Gi
   # Default: the default class of the cluster.
   className: ""

@@ -60,6 +60,9 @@
 {{- if and .Values.leaving (ne .Values.mode "quorum") -}}
   {{- fail "leaving is only for quorum mode: set leaving=0, and lower replicas in one step" -}}
 {{- end -}}
+{{- if and .Values.firstNodeOnly (ne .Values.mode "sync") -}}
+  {{- fail "firstNodeOnly is only for sync mode: set firstNodeOnly=false, and see \"Changes that need a stop\" in the chart's README" -}}
+{{- end -}}
 {{- if or (ge (int .Values.leaving) (int .Values.replicas)) (gt (int (include "stile.pods" .)) 7) -}}
   {{- fail "leaving must be less than replicas, and both together at most 7: remove fewer nodes at a time" -}}
 {{- end -}}
@@ -76,11 +79,12 @@
 
 {{/*
 Refuses a change that a rolling restart can't make without an outage or a second active node.
-The arguments are the values, and the StatefulSet in the cluster, which may be empty.
+The arguments are the values, and the StatefulSet and its first pod in the cluster, which may be empty.
 */}}
 {{- define "stile.checkChange" -}}
 {{- $values := index . 0 -}}
 {{- $set := index . 1 -}}
+{{- $first := index . 2 -}}
 {{- $before := dig "metadata" "annotations" "stile-lock.github.io/cluster" "{}" $set | fromJson -}}
 {{- $oldPods := dig "spec" "replicas" 0 $set | int -}}
 {{- if and $before $oldPods -}}
@@ -94,7 +98,25 @@ The arguments are the values, and the StatefulSet in the cluster, which may be e
   {{- $old := int $before.replicas -}}
   {{- $new := int $values.replicas -}}
   {{- $pods := add $new $values.leaving -}}
-  {{- if and (ne $old $new) (eq (min $old $new) 1) -}}
+  {{- $seen := eq (int $set.metadata.generation) (dig "status" "observedGeneration" 0 $set | int) -}}
+  {{- if and $values.firstNodeOnly (gt $oldPods 1) -}}
+    {{- fail (printf "%d pods run, and firstNodeOnly would stop all but one: set firstNodeOnly=false" $oldPods) -}}
+  {{- end -}}
+  {{- if and (eq $values.mode "sync") (eq $oldPods 1) -}}
+    {{- /* An empty node whose peers all refuse connections would take itself for a new cluster. */ -}}
+    {{- $addsPods := and (gt $new 1) (not $values.firstNodeOnly) -}}
+    {{- if and $addsPods (ne $old $new) -}}
+      {{- fail (printf "going from one node to %d takes two upgrades with --reset-then-reuse-values, so that the node with the locks starts first: first `--set replicas=%[1]d,firstNodeOnly=true`, then `--set firstNodeOnly=false --wait`" $new) -}}
+    {{- end -}}
+    {{- $restarted := eq (dig "metadata" "labels" "controller-revision-hash" "none" $first) (dig "status" "updateRevision" "" $set) -}}
+    {{- $listens := false -}}
+    {{- range dig "status" "containerStatuses" list $first -}}
+      {{- if eq .name "stiled" }}{{ $listens = .started }}{{ end -}}
+    {{- end -}}
+    {{- if and $addsPods (not (and $seen $restarted $listens)) -}}
+      {{- fail (printf "the pod %s-0 has the locks, and doesn't listen with the new list of peers yet: repeat this upgrade in a few seconds" $set.metadata.name) -}}
+    {{- end -}}
+  {{- else if and (ne $old $new) (eq (min $old $new) 1) -}}
     {{- fail (printf "going from replicas=%d to replicas=%d needs a stop of all nodes: %s" $old $new $stop) -}}
   {{- end -}}
   {{- if eq $values.mode "quorum" -}}
@@ -104,7 +126,6 @@ The arguments are the values, and the StatefulSet in the cluster, which may be e
     {{- if lt $pods $old -}}
       {{- fail (printf "going from %d nodes to %d takes two upgrades with --reset-then-reuse-values, so that the cluster keeps its majority: first `--set replicas=%d,leaving=%d --wait`, then `--set replicas=%d,leaving=0`" $old $new $new (sub $old $new) $new) -}}
     {{- end -}}
-    {{- $seen := eq (int $set.metadata.generation) (dig "status" "observedGeneration" 0 $set | int) -}}
     {{- $updated := eq $oldPods (dig "status" "updatedReplicas" 0 $set | int) -}}
     {{- $ready := eq $oldPods (dig "status" "readyReplicas" 0 $set | int) -}}
     {{- if and $before.leaving (lt $pods $oldPods) (not (and $seen $updated $ready)) -}}

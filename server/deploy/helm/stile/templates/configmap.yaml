@@ -1,6 +1,8 @@
 {{- $name := include "stile.name" . }}
 {{- $pods := include "stile.pods" . | int }}
-{{- $settings := ternary .Values.settings (omit .Values.settings "startup-timeout") (gt $pods 1) }}
+{{- /* A node that runs alone has no peer to wait for. */}}
+{{- $waits := and (gt $pods 1) (not .Values.firstNodeOnly) }}
+{{- $settings := ternary .Values.settings (omit .Values.settings "startup-timeout") $waits }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -2,7 +2,7 @@
 {{- $hasPeers := gt (int .Values.replicas) 1 }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled }}
 {{- include "stile.checkValues" . }}
-{{- include "stile.checkChange" (list .Values (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- include "stile.checkChange" (list .Values (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) (lookup "v1" "Pod" .Release.Namespace (print $name "-0"))) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -13,7 +13,7 @@ metadata:
     stile-lock.github.io/cluster: {{ set (pick .Values "mode" "replicas" "leaving") "tls" .Values.tls.enabled | toJson | quote }}
 spec:
   serviceName: {{ $name }}-admin
-  replicas: {{ include "stile.pods" . }}
+  replicas: {{ if .Values.firstNodeOnly }}1{{ else }}{{ include "stile.pods" . }}{{ end }}
   # No node is ready before it has reached its peers.
   podManagementPolicy: Parallel
   selector:
@@ -44,8 +44,10 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - --config=/etc/stile/config/$(POD_NAME).yaml
-            {{- /* A single node has no standby to wait for, and refuses sync. */}}
-            - --replication={{ ternary "async" .Values.mode (and (eq .Values.mode "sync") (not $hasPeers)) }}
+            {{- /* Sync mode is the default. The previous release refuses its name without peers, and a rollback must work. */}}
+            {{- if or $hasPeers (ne .Values.mode "sync") }}
+            - --replication={{ .Values.mode }}
+            {{- end }}
             - --state-dir=/var/lib/stile
             - --listen=:5625
             - --admin=:5626
