@@ -119,9 +119,9 @@ func (f *flags) writePage() error {
 	if len(reasons) > 0 {
 		return fmt.Errorf("%w before these are measured: %s", errNotWritten, strings.Join(reasons, ", "))
 	}
-	if err := workload.WritePage(f.Page[0], tables); err != nil {
+	if err := workload.WritePage(f.Page, tables); err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "wrote", f.Page[0], "and its chart")
+	fmt.Fprintln(os.Stderr, "wrote", strings.Join(f.Page, ", "), "and the chart")
 	return nil
 }

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -13,31 +14,51 @@ import (
 	"github.com/stile-lock/stile/tools/bench/internal/chart"
 )
 
-// WritePage writes the figures of all [Peers] between the marks of a Markdown page, and their
-// chart beside it. It changes nothing if a figure or a mark is missing.
-func WritePage(file string, tables []*Table) error {
-	content, err := os.ReadFile(file)
-	if err != nil {
-		return err
+// WritePage writes the figures of all [Peers] between the marks of Markdown pages, and their
+// chart beside the first page. It changes nothing if a figure or a mark is missing.
+func WritePage(files []string, tables []*Table) error {
+	texts := make([]string, len(files))
+	for i, file := range files {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		texts[i] = string(content)
 	}
 	p := &page{tables: tables}
 	systems, svg := p.systems()
-	picture := strings.TrimSuffix(file, filepath.Ext(file)) + ".svg"
-	systems = "![Bar chart of the table below](" + filepath.Base(picture) + ")\n\n" + systems
-	text := string(content)
-	for _, block := range [][2]string{{"systems", systems}, {"ratios", p.ratios()}, {"about", p.about()}} {
-		text, err = replaceBlock(text, block[0], "bench-peers", block[1])
+	picture := strings.TrimSuffix(files[0], filepath.Ext(files[0])) + ".svg"
+	for _, block := range [][2]string{
+		{"systems", "![Bar chart of the table below](" + filepath.Base(picture) + ")\n\n" + systems},
+		{"ratios", p.ratiosOf(byDefault, "client")},
+		{"fast-release", p.ratiosOf(withOption, "client, with fast release")},
+		{"about", p.about()},
+	} {
+		err := replaceInFirst(texts, block[0], block[1])
 		if err != nil {
-			return fmt.Errorf("%s %w", file, err)
+			return fmt.Errorf("each of %q %w", files, err)
 		}
 	}
 	if p.missing != nil {
 		return p.missing
 	}
-	if err := os.WriteFile(picture, []byte(svg), 0o666); err != nil {
-		return err
+	err := os.WriteFile(picture, []byte(svg), 0o666)
+	for i, file := range files {
+		err = errors.Join(err, os.WriteFile(file, []byte(texts[i]), 0o666))
 	}
-	return os.WriteFile(file, []byte(text), 0o666)
+	return err
+}
+
+// replaceInFirst replaces a block in the first text that has its marks.
+func replaceInFirst(texts []string, name, block string) (err error) {
+	for i, text := range texts {
+		text, err = replaceBlock(text, name, "bench-peers", block)
+		if err == nil {
+			texts[i] = text
+			break
+		}
+	}
+	return err
 }
 
 type page struct {
@@ -148,11 +169,7 @@ var listed = []struct {
 	{goThree, valkeyWithReplicas}, {goQuorum, viaEtcd}, {goAsync, viaValkey}, {pythonHot, viaPostgres}, {goKeys, goKeys.rivals[0]},
 }
 
-// ratios returns the listed ratios, in a table for each way to release.
-func (p *page) ratios() string {
-	return p.ratiosOf(byDefault, "client") + "\n" + p.ratiosOf(withOption, "client, with fast release")
-}
-
+// ratiosOf returns the listed ratios for one way to release.
 func (p *page) ratiosOf(release way, heading string) string {
 	table := tableHead(heading, "compared with", "loopback", "network", "64 callers, loopback")
 	for _, c := range listed {

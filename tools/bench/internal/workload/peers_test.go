@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"encoding/xml"
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -161,14 +162,22 @@ func TestWritePage(t *testing.T) {
 	if err := os.WriteFile(file, []byte(manual), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	further := filepath.Join(dir, "benchmarks.md")
+	if err := os.WriteFile(further, []byte(read("../../../../docs/internals/benchmarks.md")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	files := []string{file, further}
 	table := allFigures()
+	if err := WritePage(files[:1], []*Table{table}); !errors.Is(err, ErrNoMarks) || read(file) != manual {
+		t.Errorf("without the second page: %v", err)
+	}
 	lacking := &Table{Figures: table.Figures[:len(table.Figures)-1]}
-	if err := WritePage(file, []*Table{lacking}); err == nil || !strings.Contains(err.Error(), "(etcd)") || read(file) != manual {
+	if err := WritePage(files, []*Table{lacking}); err == nil || !strings.Contains(err.Error(), "(etcd)") || read(file) != manual {
 		t.Errorf("without etcd's failover: %v", err)
 	}
 
 	table.Doubts = []string{"the machine was busy"}
-	if err := WritePage(file, []*Table{table}); err != nil {
+	if err := WritePage(files, []*Table{table}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
@@ -185,8 +194,8 @@ func TestWritePage(t *testing.T) {
 		"Measured on a machine, with a simulated network round trip of 0.61 to 0.61 ms.\nValkey 9.\n**These figures don't count: the machine was busy.**\n<!-- end -->",
 		manual[strings.LastIndex(manual, "<!-- end -->"):],
 	} {
-		if !strings.Contains(read(file), want) {
-			t.Errorf("no %q in\n%s", want, read(file))
+		if !strings.Contains(read(file)+read(further), want) {
+			t.Errorf("no %q in\n%s", want, read(file)+read(further))
 		}
 	}
 	var svg struct {
