@@ -88,7 +88,7 @@ func metricsOf(s *snapshot) []metric {
 		refusals[code.String()] = s.Counts.Refused[code]
 	}
 	var inSync *int
-	if s.Cluster.Sync {
+	if s.Cluster.Sync && len(s.Cluster.Peers) > 0 {
 		inSync = new(len(s.Cluster.InSync))
 	}
 	var logBytes, freeBytes *int64
@@ -109,7 +109,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_stopping", gauge, "", "1 while the node shuts down.", s.Status.Stopping},
 		{"stile_epoch", gauge, "", "Epoch of the fencing tokens that this node grants; 0 if it was never active.", s.Epoch},
 		{"stile_start_time_seconds", gauge, "", "Start time of the process, in seconds since 1970.", float64(s.Started.UnixMilli()) / 1e3},
-		{"stile_cannot_persist", gauge, "", "1 while the node can't write to its state directory. Such a node can't become active. An active node keeps serving until it has to store a new epoch. In quorum mode, it also stops serving if writes to the Raft log hang.", s.Cluster.CannotPersist},
+		{"stile_cannot_persist", gauge, "", "1 while the node can't write to its state directory. Such a node can't become active. An active node stops serving if it can't store a change or a new epoch.", s.Cluster.CannotPersist},
 		{"stile_wal_bytes", gauge, "", "Size of the Raft log (write-ahead log) on disk. Only in quorum mode.", logBytes},
 		{"stile_wal_free_bytes", gauge, "", "Free space on the volume of the Raft log, if its file system reports it. Only in quorum mode.", freeBytes},
 		{"stile_wal_write_seconds", histo, "", "Duration of a write to the Raft log, including fsync. Only in quorum mode.", writes},
@@ -157,7 +157,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_conflicts_total", counter, "", "Keys that two active nodes had granted at the same time, found when a partition ended.", s.Cluster.Conflicts},
 		{"stile_table_complete", gauge, "", "1 if the node has the whole lock table of the active node, or is active.", s.Cluster.Complete},
 		{"stile_syncing", gauge, "", "1 while the node receives a snapshot of the lock table.", s.Cluster.Syncing},
-		{"stile_in_sync_standbys", gauge, "", "Standbys that keep up with this active node and confirm its changes; 0 on a node that is not active. Only in sync and quorum mode.", inSync},
+		{"stile_in_sync_standbys", gauge, "", "Standbys that keep up with this active node and confirm its changes; 0 on a node that is not active. Only with peers, in sync and quorum mode.", inSync},
 		{"stile_peer_settings_differ", gauge, "peer", "1 if the peer differs from this node in --replication, --failure-timeout, client authentication or the cluster secret, or if one refuses the other's certificate. 0 while the peer is unreachable.", ofPeers(s, func(p *contract.PeerStatus) any { return len(p.Differs) > 0 })},
 		{"stile_peer_reachable", gauge, "peer", "1 if the connection to the peer with that id is up.", ofPeers(s, func(p *contract.PeerStatus) any { return p.Reachable })},
 		{"stile_peer_max_cluster_version", gauge, "peer", "Highest cluster version that the peer allowed when it was last connected; 0 if it has never been connected.", ofPeers(s, func(p *contract.PeerStatus) any { return p.Speaks })},

@@ -205,3 +205,12 @@ func TestScrapeAfterStop(t *testing.T) {
 	s.Cluster = contract.Status{}
 	gather(t, s)
 }
+
+// The alert StileNoStandbyInSync would page for each single node that has default settings.
+func TestSingleNodeCountsNoStandbys(t *testing.T) {
+	s := full()
+	s.Cluster = contract.Status{Role: "active", Sync: true}
+	if family := gather(t, s)["stile_in_sync_standbys"]; family != nil {
+		t.Errorf("a node without peers reports %v", family)
+	}
+}
