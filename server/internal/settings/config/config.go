@@ -39,7 +39,7 @@ type Config struct {
 	Advertise string `placeholder:"HOST:PORT" help:"Address at which clients and other nodes reach this node, if it differs from --listen."`
 	Admin     string `default:"127.0.0.1:5626" placeholder:"HOST:PORT" help:"Address of the status page and the admin API, or off to disable both. The routes are /, /healthz, /readyz, /active, /status, /keys, /history, /metrics, /overview, /accounts, /old-secrets, /break, /soft-break and /handoff. Default: ${default}."`
 	HTTP      string `name:"http" placeholder:"HOST:PORT" help:"Address of the HTTP API for locks. It uses the same secret and TLS settings as --listen. Default: none."`
-	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the data that keeps fencing tokens rising across restarts. In quorum mode it also stores the locks. Each node needs its own directory. Default: ${default}."`
+	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the locks, and for the data that keeps fencing tokens rising across restarts. Each node needs its own directory. Default: ${default}."`
 
 	ListenForward string `placeholder:"HOST:PORT" help:"Address of the forwarding listener, for use behind a load balancer or a Kubernetes Service. On this address, a standby forwards connections to the active node instead of redirecting clients. It uses the same secret and TLS settings as --listen. Default: none."`
 
@@ -55,12 +55,12 @@ type Config struct {
 	FailbackDelay  time.Duration `default:"auto" type:"failback-delay" placeholder:"auto|manual|DURATION" help:"How long a returning node with a higher priority must be in sync before it becomes active again, from 0s to 24h. The value auto means 1s, and manual turns failback off. Default: ${default}."`
 	Heartbeat      time.Duration `default:"200ms" help:"Interval between heartbeats to the other nodes, from 10ms to 10s. Default: ${default}."`
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer is considered failed. Must be at least 3 heartbeat intervals and at most 1m. Default: ${default}."`
-	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, up to 1m. In quorum mode the wait is also limited to twice --failure-timeout. Default: ${default}."`
+	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, up to 1m. In sync mode, a node that may lack locks waits at least 30s. In quorum mode the wait is limited to twice --failure-timeout. Default: ${default}."`
 
 	MaxClusterVersion int `default:"0" help:"Highest cluster version that this node allows, at least 4. Set it during an upgrade so that you can roll back. Default: 0, which means no limit."`
 
 	MaxConnections   int `default:"10000" help:"Maximum number of connections. Default: ${default}."`
-	MaxHeld          int `default:"10000000" help:"Maximum number of held locks. Each holder of a semaphore or read lock counts as one lock. The node also refuses new locks when it is short of memory or, in quorum mode, when no majority of the nodes has disk space for them. Default: ${default}."`
+	MaxHeld          int `default:"10000000" help:"Maximum number of held locks. Each holder of a semaphore or read lock counts as one lock. The node also refuses new locks when it is short of memory or disk space. Default: ${default}."`
 	MaxWaiters       int `default:"1000000" help:"Maximum number of waiting requests for all keys together. Default: ${default}."`
 	MaxWaitersPerKey int `default:"200000" help:"Maximum number of waiting requests for one key. Keep it well above --max-unanswered, or a single connection can fill a key's queue. Default: ${default}."`
 	MaxWatchers      int `default:"100000" help:"Maximum number of requests that are watching for a key's holder to change. Default: ${default}."`
