@@ -29,9 +29,9 @@ const (
 )
 
 var quotes = []quote{
-	{"README.md", `([\d,]+) locks per second from three nodes`, cell{performance, "Stile, quorum mode", manyCallers}, 1, 1},
-	{"README.md", `([\d,]+) from one node in async mode`, cell{performance, "Stile", manyCallers}, 1, 1},
-	{"docs/guarantees.md", `a failover takes about ([\d.]+) s`, cell{performance, partition, "async mode"}, 1000, 0.1},
+	{"README.md", `([\d,]+) locks per second from one node`, cell{performance, "Stile", manyCallers}, 1, 1},
+	{"README.md", `That is ([\d.]+) times`, cell{performance, "Go", "64 callers, loopback"}, 1, 0.1},
+	{"docs/guarantees.md", `a failover takes about ([\d.]+) s`, cell{performance, partition, "sync mode"}, 1000, 0.1},
 	{"docs/guarantees.md", `a failover takes about ([\d.]+) s`, cell{performance, partition, "quorum mode"}, 1000, 0.1},
 	{"docs/guarantees.md", `A million locks take about ([\d.]+) s`, cell{benchmarks, "has lost the locks in a restart", "1,000,000 locks"}, 1, 1},
 }
