@@ -23,6 +23,8 @@ type Disk struct {
 	Forget bool
 	// Pinned is the name of a file whose removal is refused.
 	Pinned string
+	// Reorder lets a later write reach the disk before an earlier one, unless a sync came between them.
+	Reorder bool
 }
 
 type file struct {
@@ -52,6 +54,14 @@ func (d *Disk) Files() map[string][]byte {
 		all[name] = f.data
 	}
 	return all
+}
+
+// Bytes returns the length of all files.
+func (d *Disk) Bytes() (sum int64) {
+	for _, f := range d.files {
+		sum += int64(len(f.data))
+	}
+	return sum
 }
 
 // Clone returns a copy of the disk, as a backup has it.

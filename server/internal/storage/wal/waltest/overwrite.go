@@ -18,6 +18,7 @@ type overwrite struct {
 }
 
 // tear is a loss of power for the overwrites: some have reached the disk, then any sectors of the next one.
+// With Reorder, so have any sectors of the later ones.
 func (f *file) tear(rng *rand.Rand) {
 	if len(f.overwritten) == 0 {
 		return
@@ -25,7 +26,10 @@ func (f *file) tear(rng *rand.Rand) {
 	lost := f.overwritten[rng.IntN(len(f.overwritten)+1):]
 	f.overwritten = nil
 	for i, o := range slices.Backward(lost) {
-		whole := i > 0 || rng.IntN(2) == 0
+		if f.d.Reorder && rng.IntN(3) == 0 {
+			continue
+		}
+		whole := (i > 0 && !f.d.Reorder) || rng.IntN(2) == 0
 		for at := 0; at < len(o.old) && o.offset+at < len(f.data); at += sector {
 			if whole || rng.IntN(2) == 0 {
 				copy(f.data[o.offset+at:], o.old[at:min(at+sector, len(o.old))])
