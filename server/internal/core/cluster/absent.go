@@ -57,12 +57,28 @@ func (m *Member) absentPeer() *peer {
 
 // awaitedUntil is when each default lease has ended that only the peer knows of.
 func (m *Member) awaitedUntil(p *peer) Time {
-	return max(m.waitsFrom, m.election.lastActive, p.usableAt) + max(m.cfg.PeerWait, m.cfg.StartupTimeout)
+	return max(m.waitsFrom, m.election.lastActive, p.usableAt) + m.longestWait()
+}
+
+func (m *Member) longestWait() time.Duration { return max(m.cfg.PeerWait, m.cfg.StartupTimeout) }
+
+// laterPeer returns a peer with a later table, without which this node may not become active yet, or nil. A merge after
+// the promotion could fail, and the node would then serve without confirmed changes.
+func (m *Member) laterPeer() *peer {
+	if !m.stores() || m.isSure() || m.now >= max(m.waitsFrom, m.election.lastActive)+m.longestWait() {
+		return nil
+	}
+	for _, p := range m.peers {
+		if p.usable() && m.isListed(p) && m.Position().Compare(p.state.Position) < 0 {
+			return p
+		}
+	}
+	return nil
 }
 
 // isNotStartedYet reports whether the peer refuses connections, and the cluster is new for all that this node knows.
 func (m *Member) isNotStartedYet(p *peer) bool {
-	return p.refused && m.cfg.Known.N == 0 && m.Position() == (replication.Position{}) && !m.metVeteran
+	return p.refused && !p.unanswered && m.cfg.Known.N == 0 && m.Position() == (replication.Position{}) && !m.metVeteran
 }
 
 // extendWaits keeps a pause from counting as the absence of a peer.

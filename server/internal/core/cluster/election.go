@@ -254,6 +254,10 @@ func (m *Member) decide() electionWait {
 		}
 		return electionWait{waitForChanges, m.follow.peer}
 	}
+	if p := m.laterPeer(); p != nil {
+		m.withdraw("a peer has locks that this node lacks")
+		return electionWait{waitForAbsent, p.id}
+	}
 	if m.election.candidacy == nil && m.distrustsSilence() {
 		m.election.distrusted = true
 		m.doubt() // the active node may be alive, and answer without this one
@@ -344,7 +348,7 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 		switch {
 		case mine.Term == f.target.Term && mine.Pos >= f.target.Pos:
 			m.follow = nil
-		case m.now-f.since > pullFor && !m.canTakeOver(m.byID[f.peer]):
+		case m.now-f.since > pullFor && !m.canTakeOver(m.byID[f.peer]) && m.laterPeer() == nil:
 			m.election.failedDonors |= bit(f.peer)
 			m.follow = nil
 			m.election.ask(m.now)

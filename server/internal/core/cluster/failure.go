@@ -40,6 +40,7 @@ type peer struct {
 	beatAt      Time // when the next heartbeat is due
 
 	refused            bool // it refused the last dial
+	unanswered         bool // the last dial that failed had no answer; refused is of the one before then
 	ended              bool // its kernel closed a link, and none has come up since
 	refusedAt          Time
 	incompatible       Time // when it last answered a dial and no link came of it
@@ -390,6 +391,7 @@ func (m *Member) dialFailed(id uint8, refused, incompatible bool) {
 		return
 	}
 	p.nextDial = m.now + m.cfg.Heartbeat/2
+	p.unanswered = !refused && !incompatible
 	if refused {
 		p.refused, p.refusedAt = true, m.now
 	} else if incompatible {
