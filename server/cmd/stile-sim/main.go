@@ -20,13 +20,13 @@ func main() {
 	seed := flag.Uint64("seed", 1, "the first seed")
 	runs := flag.Int("runs", 1, "how many seeds, from the first one on")
 	verbose := flag.Bool("v", false, "print all that happens in the run of the first seed")
-	nodes := flag.Int("nodes", 0, "how many nodes, 2 to 5, or 1 with -mode quorum (0: drawn from the seed)")
+	nodes := flag.Int("nodes", 0, "how many nodes, 2 to 5, or 1 with -mode sync or quorum (0: drawn from the seed)")
 	mode := flag.String("mode", "", "async, sync, priority (either of them) or quorum (default: drawn from the seed)")
 	faults := flag.String("faults", "", "only these kinds of faults, comma-separated, or none; known: "+strings.Join(sim.FaultKinds(), ", "))
 	partitions := flag.Bool("partitions", false, "nothing fails but links, for long: then no lock may be lost")
 	keepOn := flag.Bool("k", false, "go on after a failure, and print only its last line")
 	flag.Parse()
-	if *nodes < 0 || *nodes == 1 && *mode != "quorum" || *nodes > 5 || !slices.Contains([]string{"", "async", "sync", "priority", "quorum"}, *mode) || flag.NArg() > 0 {
+	if *nodes < 0 || *nodes == 1 && *mode != "quorum" && *mode != "sync" || *nodes > 5 || !slices.Contains([]string{"", "async", "sync", "priority", "quorum"}, *mode) || flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(2)
 	}

@@ -81,6 +81,12 @@ func (s *Sim) faultFull() {
 		s.faultCrowdedVolumes()
 		return
 	}
+	if p.stores && full == &p.admit.DiskFull {
+		until := s.now + s.between(200*time.Millisecond, 3*time.Second)
+		p.n.disk.fill(s.rng.Int64N(1000*s.plan.unit), until)
+		s.disturbFor(p.n.id, until+time.Second, false)
+		return
+	}
 	full.Store(true)
 	s.after(s.between(200*time.Millisecond, 3*time.Second), func() { full.Store(false) })
 }

@@ -35,6 +35,10 @@ type checks struct {
 
 	failbackUntil Time // see noteStepDown
 
+	debts      []*fate // whose confirmed leases may not have ended yet
+	splitNodes uint    // those on the sides of a split brain that has not ended, as bits
+	gaps       []gap
+
 	ages     ages
 	promises promises
 	values   values
@@ -289,6 +293,13 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 	s.checkWitness(p)
 	s.noteSuccessor(l.ForkPoint())
 	s.checkBeside(p, r)
+	if s.plan.sync {
+		s.noteSplit(p)
+		s.noteCauses(p)
+	}
+	if s.plan.sync && !handedOff {
+		s.noteGap(p, r)
+	}
 	s.terms = append(s.terms, r)
 	s.byEpoch[r.epoch] = append(s.byEpoch[r.epoch], r)
 	p.term = r
@@ -446,6 +457,10 @@ func (s *Sim) termOf(p *process) uint64 {
 // checkReleased is called when an answer goes out.
 func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 	s.noteEnd(h)
+	if s.plan.sync {
+		s.checkStored(p, h)
+		s.noteDebt(p, &h.a)
+	}
 	s.checkRecord(p, h.r, &h.a)
 	if s.plan.quorum && h.a.ofTable() && h.a.term > 0 {
 		s.checkAgreed(p, h.r, &h.a)
@@ -459,7 +474,7 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 			s.fail("n%d answers #%d, and is not active", p.n.id, h.r.id)
 		case protocol.OpAcquire:
 			// A grant of its term whose answer had to wait for earlier ones.
-			if p.diverged && s.plan.sync {
+			if p.diverged && p.sync {
 				s.fail("n%d tells of a grant, #%d, of a table that it has given up", p.n.id, h.r.id)
 			}
 			s.count("grants answered after the term")
@@ -594,7 +609,8 @@ func (s *Sim) overlap(r *term, h *hold) bool {
 	which, cut, calm := s.single(since)
 	bad := h.term == r.number || calm
 	if !bad && s.plan.sync {
-		bad = which != 0 && !cut && s.answeredSafely(h, which)
+		owed := s.fates.byToken[h.token].debt.cause == ""
+		bad = owed || (which != 0 && !cut && s.answeredSafely(h, which))
 	}
 	return bad
 }

@@ -28,6 +28,7 @@ type fate struct {
 	promised  promise
 	lateness  lateness
 	confirmed confirmed
+	debt      debt
 }
 
 // promise is the latest grant or renewal of a lease. It replaces the earlier ones of all nodes, because a renewal may
@@ -60,6 +61,7 @@ type copies struct {
 	freed map[uint64]bool // a client has ended these at this process
 	delay Time            // of the slowest data that has arrived since
 
+	restored bool // they are those from the files of the node
 	unlisted bool // data has arrived since from a node that doesn't list this one, and so has not merged its table
 }
 
@@ -85,6 +87,7 @@ func (s *Sim) noteFate(p *process, c *locktable.Change) {
 	case locktable.GrantMade, locktable.GrantKept:
 		f.promised = promise{p, s.now + c.Lease}
 		f.confirmed.until = min(f.confirmed.until, s.now+c.Lease)
+		f.debt.until = min(f.debt.until, s.now+c.Lease)
 		f.lateness.promise(s.now+c.Lease, s.allowance)
 	case locktable.GrantUndone:
 		f.ended = true
@@ -147,30 +150,35 @@ func (p *process) has(f *fate) bool {
 // grants returns what the table has now.
 func (p *process) grants() map[uint64]copyOf {
 	held := map[uint64]copyOf{}
-	add := func(h *locktable.Holder) {
-		held[h.Token] = copyOf{until: p.s.now + Time(h.Until-p.Now()), record: h.Record}
-	}
 	for _, sh := range p.shards {
-		var shared [][]byte
-		sh.admit.Table.List().Next(math.MaxInt, func(h *locktable.Holding) {
-			add(&h.Holder)
-			if h.Holders > 1 {
-				shared = append(shared, slices.Clone(h.Key))
-			}
-		})
-		for _, key := range shared {
-			for _, h := range sh.admit.Table.Holders(key, math.MaxInt) {
-				add(&h)
-			}
-		}
+		addGrants(held, sh.admit.Table, p.clock()-p.s.now)
 	}
 	return held
+}
+
+// addGrants adds the grants of a table, whose clock is ahead of the run.
+func addGrants(held map[uint64]copyOf, table *locktable.Shard, ahead Time) {
+	add := func(h *locktable.Holder) {
+		held[h.Token] = copyOf{until: Time(h.Until) - ahead, record: h.Record}
+	}
+	var shared [][]byte
+	table.List().Next(math.MaxInt, func(h *locktable.Holding) {
+		add(&h.Holder)
+		if h.Holders > 1 {
+			shared = append(shared, slices.Clone(h.Key))
+		}
+	})
+	for _, key := range shared {
+		for _, h := range table.Holders(key, math.MaxInt) {
+			add(&h)
+		}
+	}
 }
 
 // checkCopies compares the table of a process with what it had before.
 func (s *Sim) checkCopies(p *process) {
 	c := &p.copies
-	if p.position() == c.at {
+	if p.position() == c.at && c.restored == p.isRestored() {
 		return
 	}
 	held := p.grants()
@@ -190,7 +198,7 @@ func (s *Sim) checkCopies(p *process) {
 		}
 		s.checkLateness(p, f, held[token].until)
 	}
-	c.at, c.held = p.position(), held
+	c.at, c.held, c.restored = p.position(), held, false
 	if !p.member.Status().Syncing {
 		c.delay, c.unlisted = 0, false
 	}
@@ -199,6 +207,9 @@ func (s *Sim) checkCopies(p *process) {
 // checkDrop fails unless a living process had a reason to drop its copy of a grant.
 func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 	cause := s.causeOfEnd(f, dropped)
+	if cause == "" && p.copies.restored && !s.onlyCopy(p, f) {
+		cause = "a snapshot replaced a restored table"
+	}
 	if cause == "" && p.copies.unlisted {
 		f.unmerged = true
 		cause = s.causeOfEnd(f, dropped)
@@ -208,6 +219,13 @@ func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 			p.n.id, f.key, f.token, dropped.until)
 	}
 	s.count("copies dropped: " + cause)
+}
+
+// onlyCopy reports whether the restored table of the process has a confirmed grant that the cluster lacks. Only then must
+// that table be merged (sync-mode.md 5).
+func (s *Sim) onlyCopy(p *process, f *fate) bool {
+	d := &f.debt
+	return d.until > s.now && f.honours(p.copies.held) && d.cause != splitBrain && d.cause != notUpgraded
 }
 
 // causeOfEnd returns why a copy of the grant may be dropped now, or an empty text.
@@ -238,5 +256,8 @@ func (s *Sim) monitorCopies() {
 	s.allowOutage()
 	for _, n := range s.alive() {
 		s.checkCopies(n.proc)
+	}
+	if s.plan.sync {
+		s.monitorSync()
 	}
 }

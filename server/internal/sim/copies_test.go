@@ -49,6 +49,9 @@ func TestEmptyFirstNode(t *testing.T) {
 					w.nodes[1].proc.pause(4 * time.Second)
 				}
 				first.kill()
+				if sync {
+					first.loseDisk() // or it would wait for its peer
+				}
 				w.run(moment)
 				w.startLate(first, 3*time.Second, false)
 				w.run(2 * time.Second)

@@ -9,7 +9,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
 )
 
-// disk has the epoch file of a node, and in quorum mode the files of its log.
+// disk has the epoch file of a node, and the files of its table in sync mode, or of its log in quorum mode.
 type disk struct {
 	s     *Sim
 	epoch replication.Epoch
@@ -23,6 +23,12 @@ type disk struct {
 	slowUntil Time // and are slow until then
 	free      Time // when the writes before are through
 	pending   []*diskWrite
+
+	// In sync mode.
+	directory               int  // counts the state directories that the node has lost
+	writesHang, flushesHang Time // of the table, until then
+	fullUntil               Time
+	capacity                int64 // of the files until then
 
 	files                *waltest.Disk
 	volume               volume
@@ -103,6 +109,7 @@ func (d *disk) crash() {
 // (priority-failover.md 4). That time may have come from the fast clock of a peer.
 func (n *node) loseDisk() {
 	n.disk.epoch, n.disk.saved, n.disk.files = replication.Epoch{}, epochclock.Saved{}, waltest.New()
+	n.disk.directory++
 	if behind := n.takenAt + time.Millisecond - n.s.plan.wall - n.s.now - n.clockOffset; behind > 0 {
 		n.clockOffset += behind
 	}

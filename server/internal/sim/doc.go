@@ -10,11 +10,12 @@
 //   - queue.go, journal.go: virtual time, and what is written down
 //   - net.go, link.go: hosts, pipes and cuts; connections between nodes
 //   - node.go, disk.go: a node, its processes, and what survives them
+//   - store.go: what a process has only in sync mode: the writes and flushes of its table
 //   - quorum.go: what a process has only in quorum mode
 //   - table.go, session.go: the lock table, and clients as a node sees them
 //   - admission.go, accounts.go: limits and handoffs; accounts and their reload
 //   - client.go: clients
-//   - faults.go, quorumfaults.go: what goes wrong
+//   - faults.go, syncfaults.go, quorumfaults.go: what goes wrong
 //   - lists.go: an operator who changes the list of peers, and slips
 //   - sickness.go: faults that last, such as repeated stalls and lost packets
 //   - start.go, clock.go: a network that comes up late, and a clock that is slow at the start
@@ -28,7 +29,9 @@
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
 //   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks and permits that nobody renews
 //   - merges.go: what must hold for the offers and the log lines of a merge
-//   - confirmed.go: what a new active node must have in sync mode
+//   - confirmed.go: what a new active node must have of its standbys in sync mode
+//   - kept.go, causes.go: sync mode loses no confirmed change, except for a few causes
+//   - downtime.go, waits.go: what becomes of a stored lease; which node may wait for its peers
 //   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
 //   - service.go: how soon a cluster without a fault serves again
 //   - partition.go: what must hold in addition where nothing fails but links

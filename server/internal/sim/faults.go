@@ -55,7 +55,7 @@ func init() {
 		{"packet-loss", (*Sim).faultPacketLoss},
 		{"list", (*Sim).faultList},
 	}
-	faults = append(faults, quorumFaults...)
+	faults = slices.Concat(faults, quorumFaults, syncFaults)
 }
 
 // FaultKinds are the names of all kinds of faults.
@@ -169,9 +169,16 @@ func (s *Sim) crash(n *node) bool {
 	}
 	n.proc.end("killed", s.lostResets())
 	if s.chance(0.5) {
-		n.disk.files.Crash(s.rng)
+		n.losePower()
 	}
 	return true
+}
+
+// losePower is a power cut of a machine on which no process runs any more.
+func (n *node) losePower() {
+	n.disk.files.Crash(n.s.rng)
+	n.boot++
+	n.bootOrigin = nil
 }
 
 // kill ends the process of a node. No reset is lost, and the disk keeps its power.
@@ -465,21 +472,23 @@ func (s *Sim) cutOff(n *node, d Time) {
 // faultHostDown is a machine without power: it does not even refuse connections.
 func (s *Sim) faultHostDown() {
 	n := s.victim()
-	if n.proc == nil {
-		return
+	if n.proc != nil {
+		s.hostDown(n, s.anyTime())
 	}
-	d := s.anyTime()
+}
+
+func (s *Sim) hostDown(n *node, d Time) {
 	s.logf("the host of n%d is down for %v", n.id, d)
 	s.cutOff(n, d)
 	n.proc.end("the power is off", func() bool { return true })
-	n.disk.files.Crash(s.rng)
+	n.losePower()
 	s.restart(n, d+s.between(0, 200*time.Millisecond))
 }
 
 func (s *Sim) faultAllDown() {
 	for _, n := range s.nodes {
 		s.crash(n)
-		n.disk.files.Crash(s.rng)
+		n.losePower()
 		if !s.plan.quorum && s.chance(0.1) {
 			n.loseDisk()
 		}

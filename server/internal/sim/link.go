@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
@@ -118,6 +119,9 @@ func (l *link) upA(hello []byte) {
 	l.s.noteLink(l)
 	l.s.logf("n%d: link out to n%d, gen %d", l.a.n.id, l.to.id, l.genA)
 	l.a.member.Introduce(uint8(l.to.id), l.b.speaks)
+	if l.a.stores {
+		l.a.priority.IntroduceStanding(uint8(l.to.id), l.b.stores)
+	}
 	l.a.member.LinkUp(l.a.clock(), uint8(l.to.id), true, l.genA, hello)
 }
 
@@ -246,12 +250,14 @@ func (l *link) send(payload []byte) {
 	s := l.s
 	s.sent(l.from, l.to, payload)
 	payload = s.twist(payload)
+	sent, heard := s.now, l.a.contacts.heard
 	l.fwd.send(func() {
 		buffered := l.b.paused
 		l.atB(func() {
 			if buffered {
 				payload = s.twistBuffered(l.b, payload)
 			}
+			l.b.contacts.hear(l.from.id, sent, &heard)
 			l.b.receive(l.a, payload)
 		})
 	})
@@ -351,9 +357,13 @@ func (p *process) receive(sender *process, payload []byte) {
 			clear(p.copies.freed) // its releases are lost too (priority-failover.md 7)
 		}
 	}
+	replacing := frame && p.isRestored() && p.member.Status().Syncing
 	s.payload = append(s.payload[:0], payload...)
 	p.member.Receive(p.clock(), uint8(sender.n.id), s.payload)
 	clear(s.payload)
+	if replacing && !p.member.Status().Syncing {
+		p.restored.replaced = true
+	}
 	if frame {
 		s.checkCopy(p, before, fork)
 		if p.copies.delay > heartbeat {
@@ -386,14 +396,21 @@ func (s *Sim) sent(from, to *node, payload []byte) {
 	}
 	switch m := msg.(type) {
 	case *cluster.Heartbeat:
-		s.logf("n%d > n%d: heartbeat %v at %v epoch %v known %v reach %b sees %b ask %d answer %d%s%s%s%s",
-			from.id, to.id, m.Role, m.Position, m.Epoch, m.Known, m.Reach, m.Sees, m.Ask, m.Answer,
-			when(m.Stopping, " stopping"), when(m.CannotPersist, " cannot persist"), when(m.NoSavedEpoch, " no saved epoch"), when(m.Paused, " paused"))
+		s.logf("n%d > n%d: %s", from.id, to.id, describeHeartbeat(m))
+	case *cluster.Report:
+		s.logf("n%d > n%d: %s; in %b out %b%s%s%s%s", from.id, to.id, describeHeartbeat(&m.Heartbeat), m.Word.In, uint8(m.Word.Out),
+			when(m.Sure, " sure"), when(m.Waits, " waits"), when(m.Restored, " restored"), when(m.Short, " short"))
 	case *cluster.Offer:
 		s.logf("n%d > n%d: offer %d to %d part %d last %v", from.id, to.id, m.From, m.To, m.Seq, m.Last)
 	default:
 		s.logf("n%d > n%d: %T %+v", from.id, to.id, m, m)
 	}
+}
+
+func describeHeartbeat(m *cluster.Heartbeat) string {
+	return fmt.Sprintf("heartbeat %v at %v epoch %v known %v reach %b sees %b ask %d answer %d%s%s%s%s",
+		m.Role, m.Position, m.Epoch, m.Known, m.Reach, m.Sees, m.Ask, m.Answer,
+		when(m.Stopping, " stopping"), when(m.CannotPersist, " cannot persist"), when(m.NoSavedEpoch, " no saved epoch"), when(m.Paused, " paused"))
 }
 
 func when(on bool, name string) string {

@@ -31,7 +31,7 @@ func (s *Sim) drawFirstList() {
 	}
 	if len(s.nodes) > 2 && s.chance(0.7) {
 		spare := pick(s, s.nodes...)
-		spare.removed, spare.old = true, false
+		spare.removed, spare.old, spare.storesNothing = true, false, false
 	}
 	s.lists.latest = s.listWith(func(n *node) bool { return !n.removed })
 	for _, n := range s.nodes {

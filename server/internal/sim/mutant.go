@@ -56,6 +56,9 @@ const (
 	// A keep sets the lease of a record.
 	recordShortened mutant = "record-shortened"
 
+	// A flush of the table does nothing.
+	tableNotFlushed mutant = "table-not-flushed"
+
 	// Answers don't wait for a majority.
 	eagerAnswers mutant = "eager-answers"
 	// A timeout doesn't wait until the node has proved that it is still active.
@@ -78,7 +81,7 @@ var mutants = map[mutant]string{
 	standbyGrants: "priority", orderLost: "priority", agesLost: "priority", bufferedGuard: "priority", pauseUnnoticed: "priority",
 	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", valuesLost: "priority",
 	extraPermit: "", recordShortened: "",
-	eagerKeep: "sync", eagerGrant: "sync",
+	eagerKeep: "sync", eagerGrant: "sync", tableNotFlushed: "sync",
 	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",
 	trustsItsLog: "quorum", staleWatch: "quorum",
 }
@@ -127,6 +130,8 @@ func (s *Sim) twistStatus(payload []byte, f func(*cluster.Heartbeat)) []byte {
 	case *cluster.Heartbeat:
 		f(m)
 	case *cluster.Hello:
+		f(&m.Heartbeat)
+	case *cluster.Report:
 		f(&m.Heartbeat)
 	}
 	return cluster.Append(nil, msg)

@@ -46,6 +46,12 @@ type node struct {
 
 	lossRate  float64 // the part of its packets that is lost
 	lossUntil Time
+	delay     packetDelay
+
+	storesNothing bool  // its release keeps the table only in memory, although the run is in sync mode
+	boot          int   // counts its power cuts
+	bootOrigin    *Time // by which its boot clock is ahead of the run; nil: no process has read it since the boot
+	last          lastTable
 }
 
 // process is one life of a node. It is the Environment and the Table of its
@@ -66,6 +72,8 @@ type process struct {
 	paused       bool
 	pausedAt     Time
 	wokeAt       Time
+	endedAt      Time
+	longPauseAt  Time // when a pause of more than half a failure timeout last ended
 	pausedAgain  bool // the pause is one of a series, which counts as one fault
 	ticking      bool // the next tick is scheduled
 	backlog      []func()
@@ -75,6 +83,7 @@ type process struct {
 	priority *cluster.Member // the member, without a quorum
 	speaks   int
 	voter
+	syncMode
 	admission
 	table
 	tried     replication.Epoch // the highest one that was written, or should have been
@@ -83,6 +92,34 @@ type process struct {
 	gens      uint64
 	outs, ins [contract.MaxPeers]*link // by node
 	links     []*link                  // all that have an open end here
+}
+
+// syncMode is what a process has only in sync mode.
+type syncMode struct {
+	sync   bool // its answers wait for standbys
+	stores bool // its table
+	store  store
+
+	// For the checks.
+	contacts          contacts
+	following         following
+	restored          restoredTable
+	hasMerged         bool
+	needlessTakeovers int // at most
+}
+
+// initSync chooses the release of the process. It returns the stored table, or nil if that release stores none.
+func (p *process) initSync(cfg *cluster.Config) *cluster.Saved {
+	n := p.n
+	cfg.Sync = p.sync
+	if !p.stores {
+		return nil
+	}
+	if n.bootOrigin == nil {
+		n.bootOrigin = new(p.origin - p.begun)
+	}
+	p.origin = *n.bootOrigin + p.begun
+	return p.openStore(cfg)
 }
 
 func (n *node) start() {
@@ -99,14 +136,17 @@ func (n *node) start() {
 	p.tried = known
 	n.old = n.old && !(s.plan.upgrading && n.starts > 1 && s.chance(0.5))
 	p.speaks = n.speaks()
+	n.storesNothing = n.storesNothing && !(n.starts > 1 && !s.plan.scripted && s.chance(0.6))
+	p.stores = s.plan.sync && !n.storesNothing
+	p.sync = p.stores || (s.plan.sync && s.plan.oldSync)
 	p.initAdmission()
 	p.initTable()
 	cfg := cluster.Config{
 		Self: uint8(n.id), Peers: n.peers, Incarnation: p.incarnation,
 		Heartbeat: heartbeat, FailureTimeout: n.failureTimeout, StartupTimeout: s.plan.startupTimeout, StopTimeout: 10 * time.Second,
 		FailbackDelay: s.plan.failback,
-		Sync:          s.plan.sync, SyncTimeout: time.Second,
-		Known: known, MaxVersion: p.speaks,
+		SyncTimeout:   time.Second,
+		Known:         known, MaxVersion: p.speaks,
 		KeepLog: s.plan.keepLog, KeepFinished: s.plan.keepFinished,
 	}
 	for id := 0; n.peers == nil && id < len(s.nodes); id++ {
@@ -116,12 +156,18 @@ func (n *node) start() {
 	if known != (replication.Epoch{}) {
 		cfg.Version = n.version // the epoch file has it
 	}
+	saved := p.initSync(&cfg)
 	p.initClock(&cfg)
 	if s.plan.quorum {
 		p.member = p.newVoter(cfg)
 	} else {
 		p.priority = cluster.New(cfg, p, p, p.clock())
 		p.member = p.priority
+	}
+	if p.stores {
+		p.priority.Restore(saved, p.clock)
+		s.noteRestored(p)
+		p.store.kick()
 	}
 	if n.disk.volume.size > 0 {
 		p.measureRegularly()
@@ -166,6 +212,10 @@ func (p *process) deliver(f func()) {
 // passed is due after each call of the member, as in node.Runtime.pass.
 func (p *process) passed() {
 	p.noteVersion()
+	if p.stores {
+		p.store.noteChanges()
+		p.admit.DiskFull.Store(p.priority.LacksSpace())
+	}
 	if p.priority != nil {
 		p.history.NoteSplit(p.Now(), p.priority.MayBeSplit())
 	} else {
@@ -178,6 +228,9 @@ func (p *process) tick() {
 		return
 	}
 	p.s.after(heartbeat/4-p.s.between(0, 5*time.Millisecond), p.tick)
+	if p.stores {
+		p.store.report()
+	}
 	p.member.Tick(p.clock())
 	p.wantEpoch()
 	p.passed()
@@ -226,6 +279,9 @@ func (p *process) wake() {
 	}
 	p.s.logf("n%d: wakes, %d events wait", p.n.id, len(p.backlog))
 	p.paused, p.wokeAt = false, p.s.now
+	if p.s.now-p.pausedAt > failureTimeout/2 {
+		p.longPauseAt = p.s.now
+	}
 	p.shakeByPause()
 	if p.s.breaks(pauseUnnoticed) {
 		for at := p.clock() - (p.s.now - p.pausedAt); at < p.clock() && !p.dead; at += heartbeat / 4 {
@@ -267,6 +323,10 @@ func (p *process) end(why string, lost func() bool) {
 	s := p.s
 	s.logf("n%d: process ends: %s", p.n.id, why)
 	s.shake(p.n.id)
+	if p.stores {
+		p.store.interrupt()
+		s.noteLastTable(p)
+	}
 	s.checkEnd(p)
 	for _, l := range p.links {
 		if l.a == p {
@@ -282,7 +342,7 @@ func (p *process) end(why string, lost func() bool) {
 	if p.interrupt != nil {
 		p.interrupt()
 	}
-	p.dead = true
+	p.dead, p.endedAt = true, s.now
 	p.n.disk.crash()
 	p.n.proc, p.n.downAt = nil, s.now
 }
@@ -385,11 +445,12 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.checkProgress(p)
 	switch text {
 	case "another node is active too: merging its lock table", "a standby may have locks that this node lacks: merging its lock table":
-		p.merges, p.mergeBegan = true, p.s.now
+		p.merges, p.mergeBegan, p.hasMerged = true, p.s.now, true
 		p.s.noteMerge()
 		p.s.disturbMerge()
 	case "another node is active too: sending it the changes of this one":
 		p.mergeBegan = p.s.now
+		p.needlessTakeovers++
 	case "merged another active node's lock table", "merged a standby's lock table", "merge interrupted":
 		p.merges = false
 		p.s.checkMergeLevel(level, attrs)
@@ -401,6 +462,7 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 		}
 		if text == "merged a standby's lock table" && other != nil {
 			p.s.noteMerged(other)
+			p.s.checkOldTable(p, other)
 		}
 	case "stored a new epoch for fencing tokens":
 		if p.priority != nil && attrs[1].Value.String() == "another node knows a higher epoch" {
@@ -456,6 +518,11 @@ func (p *process) Done() {
 		endsWithin = time.Second // it waits for its last commit
 	}
 	p.s.after(p.s.between(0, endsWithin), func() {
-		p.deliver(func() { p.end("it has handed over", func() bool { return false }) })
+		p.deliver(func() {
+			if p.stores {
+				p.store.close()
+			}
+			p.end("it has handed over", func() bool { return false })
+		})
 	})
 }

@@ -99,6 +99,24 @@ const (
 	membersNotSynced mutant = "members-not-synced"
 	// A commit index cancels the sync of an entry that waits for the disk.
 	commitCancelsSync mutant = "commit-cancels-sync"
+	// An answer waits only for the write of the table, or the answer to a release not even for that.
+	answerBeforeFlush  mutant = "answer-before-flush"
+	releaseBeforeWrite mutant = "release-before-write"
+	// A node that may lack confirmed changes waits for no missing peer, or not for a peer's later table.
+	noWaitForPeers    mutant = "no-wait-for-peers"
+	laterTableIgnored mutant = "later-table-ignored"
+	// A standby in sync waits for missing peers too.
+	neverSure mutant = "never-sure"
+	// The active node leaves a standby out at once, or the other standbys don't pass that on.
+	leftOutUnawares      mutant = "left-out-unawares"
+	exclusionNotPassedOn mutant = "exclusion-not-passed-on"
+	// A node that was active before its restart waits for no peer at all.
+	hastyComeback mutant = "hasty-comeback"
+	// The leases of a restored table run while its node waits.
+	restoredLeasesRun mutant = "restored-leases-run"
+	// A restored table is always merged, or never.
+	oldTableMerged mutant = "old-table-merged"
+	gapIgnored     mutant = "gap-ignored"
 )
 
 // A patch plants a bug in the node.
@@ -140,12 +158,72 @@ var scriptedFor = map[mutant]string{
 	membersNotSynced:  "TestMembersAreStoredAtOnce",
 	commitCancelsSync: "TestCommitIndexCancelsNoSync",
 
+	laterTableIgnored:    "TestNodeWaitsForALaterTable",
+	leftOutUnawares:      "TestStandbyIsNotLeftOutUnawares",
+	exclusionNotPassedOn: "TestStandbyLearnsOfItsExclusionFromAnother",
+	oldTableMerged:       "TestNodeReturnsAfterAWeek",
+
 	continuesLostRows: "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:    "TestSnapshotWithRowsInLostFiles",
 	rowKindIgnored:    "TestContinuedSnapshotIsWhole",
 }
 
 var patches = map[mutant]patch{
+	answerBeforeFlush: {"sync", []edit{
+		{"core/cluster/commit.go",
+			`return min(m.appliedPosition(), m.inTerm(m.disk.Flushed))`,
+			`if mutated { return m.writtenPosition() }; return min(m.appliedPosition(), m.inTerm(m.disk.Flushed))`},
+	}},
+	releaseBeforeWrite: {"sync", []edit{
+		{"core/cluster/commit.go",
+			`return min(m.appliedPosition(), m.inTerm(m.disk.Written))`,
+			`if mutated { return m.appliedPosition() }; return min(m.appliedPosition(), m.inTerm(m.disk.Written))`},
+	}},
+	noWaitForPeers: {"sync", []edit{
+		{"core/cluster/absent.go",
+			`m.now < m.awaitedUntil(p) &&`,
+			`m.now < m.awaitedUntil(p) && !mutated &&`},
+	}},
+	laterTableIgnored: {"sync", []edit{
+		{"core/cluster/absent.go",
+			`m.Position().Compare(p.state.Position) < 0 {`,
+			`m.Position().Compare(p.state.Position) < 0 && !mutated {`},
+	}},
+	neverSure: {"sync", []edit{
+		{"core/cluster/sure.go",
+			`s.sure, s.by, s.until = !m.stop.begun, by, until`,
+			`s.sure, s.by, s.until = !m.stop.begun && !mutated, by, until`},
+	}},
+	leftOutUnawares: {"sync", []edit{
+		{"core/cluster/sure.go",
+			`|| acknowledged ||`,
+			`|| acknowledged || mutated ||`},
+	}},
+	exclusionNotPassedOn: {"sync", []edit{
+		{"core/cluster/sure.go",
+			`&& m.sureness.by.before(s.Word):`,
+			`&& m.sureness.by.before(s.Word) && !mutated:`},
+	}},
+	hastyComeback: {"sync", []edit{
+		{"core/cluster/absent.go",
+			`m.isListed(p) && !hasTable {`,
+			`m.isListed(p) && !hasTable && !mutated {`},
+	}},
+	restoredLeasesRun: {"sync", []edit{
+		{"core/cluster/restore.go",
+			`if !r.restored {`,
+			`if !r.restored || mutated {`},
+	}},
+	oldTableMerged: {"sync", []edit{
+		{"core/cluster/gaps.go",
+			`return p.standing.Restored &&`,
+			`return !mutated && p.standing.Restored &&`},
+	}},
+	gapIgnored: {"sync", []edit{
+		{"core/cluster/gaps.go",
+			`!m.gaps.contain(at)`,
+			`(!m.gaps.contain(at) || mutated)`},
+	}},
 	partialOffer: {"priority", []edit{
 		{"core/cluster/common.go",
 			`return !hasOldGrants || p.reached != live`,
@@ -231,8 +309,8 @@ var patches = map[mutant]patch{
 	}},
 	staleTail: {"priority", []edit{
 		{"core/cluster/election.go",
-			`|| longAbsent {`,
-			`|| longAbsent && !mutated {`},
+			`|| longAbsent ||`,
+			`|| longAbsent && !mutated ||`},
 	}},
 	failbackUndamped: {"", []edit{
 		{"core/contract/backoff.go",
@@ -257,8 +335,8 @@ var patches = map[mutant]patch{
 			`case p.state.Stopping:`,
 			`case p.state.Stopping && !mutated:`},
 		{"core/cluster/handoff.go",
-			`m.stop.begun || m.epochs.cannotPersist`,
-			`m.stop.begun && !mutated || m.epochs.cannotPersist`},
+			`m.stop.begun || m.cannotPersist()`,
+			`m.stop.begun && !mutated || m.cannotPersist()`},
 		{"core/cluster/handoff.go",
 			`s.epoch.N == 0 || m.role != contract.Standby || m.stop.begun`,
 			`s.epoch.N == 0 || m.role != contract.Standby || m.stop.begun && !mutated`},
@@ -280,8 +358,8 @@ var patches = map[mutant]patch{
 	}},
 	droppedForGood: {"sync", []edit{
 		{"core/cluster/insync.go",
-			`case !in && ok && keepUp&bit(p.id) != 0:`,
-			`case !in && ok && keepUp&bit(p.id) != 0 && !mutated:`},
+			`case keepUp&bit(p.id) != 0:`,
+			`case keepUp&bit(p.id) != 0 && !mutated:`},
 	}},
 	hastyFounding: {"quorum", []edit{
 		{"core/quorum/founding.go",
@@ -349,19 +427,19 @@ var patches = map[mutant]patch{
 			`(m.stores(p) || mutated) && passes(`},
 	}},
 	removedFilesIgnored: {"quorum", []edit{
-		{"storage/raftlog/removedfiles.go",
+		{"storage/wal/removedfiles.go",
 			`case log < r.log:`,
 			`case log < r.log && !mutated:`},
 	}},
 	newRowsCountAsLong: {"quorum", []edit{
 		{"core/quorum/tablesize.go",
-			`shown := min(rows, c.rows)`,
-			`shown := min(rows, c.rows); if mutated { shown = rows }`},
+			`shown := min(rows, c.Rows)`,
+			`shown := min(rows, c.Rows); if mutated { shown = rows }`},
 	}},
 	openRowsIgnored: {"quorum", []edit{
 		{"core/quorum/tablesize.go",
-			`if t.openRows.bytes > t.lastRows.bytes {`,
-			`if t.openRows.bytes > t.lastRows.bytes && !mutated {`},
+			`if t.openRows.Bytes > t.lastRows.Bytes {`,
+			`if t.openRows.Bytes > t.lastRows.Bytes && !mutated {`},
 	}},
 	shortSuccessor: {"quorum", []edit{
 		{"core/quorum/failback.go",

@@ -26,6 +26,14 @@ type plan struct {
 	accounts bool // most clients have one, with quotas
 	limits   limits
 
+	// In sync mode.
+	peerWait    Time
+	flush       Time  // how long one takes, on average
+	unit        int64 // see tablefile.Config
+	noBootClock bool
+	mixed       bool // nodes begin with a release that stores no table, and may restart with the next
+	oldSync     bool // that release runs in sync mode too
+
 	// In quorum mode.
 	snapshotAfter int  // bytes of the log
 	tail          int  // bytes of it that stay in memory
@@ -70,6 +78,9 @@ func (s *Sim) draw() {
 		if s.chance(0.1) {
 			p.slowLog = s.between(0, 100*time.Millisecond)
 		}
+	}
+	if p.sync {
+		s.drawSync()
 	}
 	p.nodes = cmp.Or(s.opt.Nodes, p.nodes)
 	p.startupTimeout, p.upgrading = time.Second, s.chance(0.3)
@@ -116,13 +127,29 @@ func (s *Sim) draw() {
 	}
 }
 
+// drawSync draws what only sync mode has. The peer wait is short, but longer than the clients' leases.
+func (s *Sim) drawSync() {
+	p := &s.plan
+	p.peerWait = defaultLease + time.Second
+	p.flush = pick(s, 200*time.Microsecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond)
+	p.unit = pick[int64](s, 4, 4, 16)
+	p.noBootClock, p.mixed, p.oldSync = s.chance(0.2), s.chance(0.15), s.chance(0.3)
+	if s.chance(0.1) && !s.opt.Partitions {
+		p.nodes = 1
+	}
+}
+
 // drawFaults draws which kinds of faults the run has: all of them in some
 // runs, a few in most, so that one does not always hide the other.
 func (s *Sim) drawFaults() {
 	p := &s.plan
 	p.weights = make([]int, len(faults))
 	most := s.chance(0.2)
+	firstOfSync := len(faults) - len(syncFaults)
 	for i := range faults {
+		if i >= firstOfSync && !p.sync {
+			break
+		}
 		on := most || s.chance(0.3)
 		w := 1 + s.rng.IntN(4)
 		if len(s.opt.Faults) > 0 {
@@ -131,7 +158,8 @@ func (s *Sim) drawFaults() {
 		if p.quorum && faults[i].name == "list" {
 			continue // a majority must agree to a change, which guests_test.go shows
 		}
-		if on && (p.quorum || i < len(faults)-len(quorumFaults)) {
+		ofQuorum := i >= firstOfSync-len(quorumFaults) && i < firstOfSync
+		if on && (p.quorum || !ofQuorum) {
 			p.weights[i] = w
 		}
 	}
@@ -164,8 +192,10 @@ func (p *plan) String() string {
 	}
 	return fmt.Sprintf("%d nodes, %d clients, %d keys, sync %v, quorum %v, upgrading %v, failback %v, keep %d, latency %v (%.2f later by up to %v), "+
 		"window %d, chunk %d, slow %d B/s, clocks %v apart, few tokens %v, slow writes %.2f, failed writes %.2f, faults until %v every %v (%.1f at once), "+
+		"flush %v, unit %d, no boot clock %v, mixed %v (old nodes in sync mode %v), "+
 		"snapshot after %d, tail %d, slow log %v, patient %v, accounts %v, limits %+v, late start %v, lost resets %.1f: %s",
 		p.nodes, p.clients, p.keys, p.sync, p.quorum, p.upgrading, p.failback, p.keepLog, p.latency, p.late, p.latest,
 		p.window, p.chunk, p.slowBandwidth, p.clockSpread, p.fewTokens, p.slowWrites, p.failedWrites, p.chaos, p.gap, p.hurry,
+		p.flush, p.unit, p.noBootClock, p.mixed, p.oldSync,
 		p.snapshotAfter, p.tail, p.slowLog, p.patient, p.accounts, p.limits, p.lateStart, p.lostResets, strings.Join(kinds, ", "))
 }

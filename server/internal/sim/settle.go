@@ -38,7 +38,8 @@ func (s *Sim) settle() {
 	s.plan.late = min(s.plan.late, 0.01)
 	alive := 0
 	for _, n := range s.nodes {
-		n.disk.badUntil, n.disk.slowUntil = 0, 0
+		n.disk.repair()
+		n.delay = packetDelay{}
 		if n.incompatible = false; n.proc != nil && n.proc.incompatible {
 			s.crash(n)
 		}
@@ -95,7 +96,7 @@ func (s *Sim) awaitRest() {
 	s.run(time.Second)
 	s.await(settleLate, func() string {
 		problem, late := s.unrest()
-		if problem != "" && !late && s.now-begun > settleSoon {
+		if problem != "" && !late && s.now-begun > settleSoon+s.plan.peerWait {
 			s.fail("after %v without faults: %s", s.now-begun, problem)
 		}
 		return problem

@@ -171,7 +171,7 @@ func TestStandbyInSyncKeepsStalling(t *testing.T) {
 		}
 		w.run(5 * time.Second)
 	}
-	if delays != 3 {
+	if delays != 1 {
 		t.Errorf("30 stalls have delayed answers %d times", delays)
 	}
 	w.nodes[2].kill()

@@ -168,6 +168,7 @@ func (s *Sim) build() {
 	s.initChecks()
 	for i := range s.plan.nodes {
 		n := &node{s: s, id: i, wantUp: true, old: s.plan.upgrading, clockOffset: s.drawOffset(), failureTimeout: failureTimeout}
+		n.storesNothing = s.plan.mixed
 		n.disk = disk{s: s, files: waltest.New(), volume: s.drawVolume()}
 		s.nodes = append(s.nodes, n)
 	}
@@ -273,7 +274,7 @@ func (s *Sim) latency(from, to int) Time {
 			s.history.overdueAt = s.now
 		}
 	}
-	return d + s.resendTime(from, to)
+	return d + s.resendTime(from, to) + s.addedDelay(from, to)
 }
 
 // timeToSend is how long data between two nodes takes. A slow link is fast again when its fault ends.

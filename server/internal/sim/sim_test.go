@@ -56,6 +56,10 @@ func TestSimulation(t *testing.T) {
 		"ages checked", "ages checked that are from an earlier term",
 		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain",
 		"lists changed", "kept nodes forgotten", "removed nodes back",
+		"this node is no longer active: its disk is full or doesn't work", "waiting for a peer that may have locks which this node lacks",
+		"releases answered before the flush", "steps of the table's files interrupted", "writes to a full disk",
+		"leases checked after a downtime", "restored tables merged because of a gap", "takeovers that must not wait",
+		"confirmed changes lost: "+splitBrain, "confirmed changes lost: "+allGone, "confirmed changes lost: "+newCluster,
 	)
 }
 
@@ -194,11 +198,18 @@ var focus = map[mutant]Options{
 	absenceExtends:      {Faults: []string{"absence"}, Nodes: 3},
 	staleTail:           {Faults: []string{"absence"}, Nodes: 3},
 	softBrokenIsRenewed: {Faults: []string{"soft-break"}},
+	tableNotFlushed:     {Faults: []string{"power-cuts"}},
+	noWaitForPeers:      {Faults: []string{"crashes"}},
+	neverSure:           {Faults: []string{"long-downtime"}},
+	hastyComeback:       {Faults: []string{"crash"}, Nodes: 2},
+	restoredLeasesRun:   {Faults: []string{"crashes"}},
+	gapIgnored:          {Faults: []string{"long-downtime", "crash"}, Nodes: 2},
 }
 
 const (
 	lostLock    = "has too many holders|before the end of its lease"
 	lostOwner   = "has lost its owner"
+	lostChange  = "although n. has confirmed that"
 	droppedCopy = "No client has ended it"
 	lateLease   = "later than outages and takeovers explain"
 )
@@ -225,6 +236,13 @@ var harm = map[mutant]string{
 	softBrokenIsRenewed: "after a soft break",
 	maxHoldIgnored:      "beyond max-hold",
 	waitersAreOneRow:    "has restored another table",
+
+	tableNotFlushed: lostChange + "|it has lost data", noWaitForPeers: lostChange, hastyComeback: lostChange,
+	answerBeforeFlush:  "before the flush",
+	releaseBeforeWrite: "before the write",
+	neverSure:          "no node has served",
+	restoredLeasesRun:  "the downtime has cost it",
+	gapIgnored:         droppedCopy,
 
 	partialOffer: droppedCopy, standbyNotMerged: droppedCopy, greatestPermitsStay: droppedCopy,
 	silenceForgotten: "no node has served",

@@ -23,6 +23,7 @@ const (
 type standstill struct {
 	servedAt Time // when a node last served, or an exception applied
 	faultAt  Time // when a fault last began or ended
+	activeAt Time // when a node was last active
 	sick     *sickness
 }
 
@@ -40,6 +41,9 @@ type sickness struct {
 // checkStandstill is called by the monitor.
 func (s *Sim) checkStandstill() {
 	st := &s.standstill
+	if s.active() != nil {
+		st.activeAt = s.now
+	}
 	if s.served() || s.mayStandStill() {
 		st.servedAt = s.now
 	}
@@ -51,7 +55,7 @@ func (s *Sim) checkStandstill() {
 
 // mayStandStill reports whether no node is healthy, or one of the manual's exceptions applies.
 func (s *Sim) mayStandStill() bool {
-	healthy := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.healthy() })
+	healthy := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.healthy() && !s.mayAwaitPeers(n.proc) })
 	// A node without a table waits for an incompatible peer, and for one that it hears and can't dial.
 	awaited := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.incompatible || s.heardOneWay(n) })
 	// A node that fetches or merges a table waits for the link.
@@ -72,6 +76,7 @@ func (s *Sim) noteLink(l *link) {
 func (p *process) healthy() bool {
 	s, d := p.s, &p.n.disk
 	diskWorks := s.now >= max(d.badUntil, d.slowUntil) && len(d.pending) == 0 && !p.member.Status().CannotPersist
+	diskWorks = diskWorks && (!p.stores || d.tableWorks())
 	hasTable := func(n *node) bool { return n.proc.position() != replication.Position{} }
 	lacksTable := !hasTable(p.n) && slices.ContainsFunc(s.alive(), func(n *node) bool { return hasTable(n) && n.lossUntil > s.now })
 	return diskWorks && !lacksTable && !p.paused && !p.stopping && p.n.lossUntil <= s.now

@@ -41,7 +41,7 @@ func (s *Sim) startLate(n *node, d Time, incoming bool) {
 	}
 	s.disturbFor(n.id, s.now+d, true)
 	s.ages.delayed(s.now + d)
-	restarted := n.disk.epoch.N > 0
+	restarted := n.disk.epoch.N > 0 && !n.last.alone // otherwise it may be sure of its table (sync-mode.md 4)
 	n.start()
 	if !s.plan.quorum && len(s.nodes) > 1 {
 		s.watchLateStart(n.proc, s.now+d, restarted)

@@ -28,6 +28,7 @@ type table struct {
 	log         *replication.Log
 	alloc       *fencing.Allocator
 	committed   uint64
+	written     uint64 // the same for the answers to releases
 	history     history.Config
 	logReplaced bool // by that of the active node, after this one had stepped down
 
@@ -85,7 +86,7 @@ type heldAnswer struct {
 
 func (p *process) initTable() {
 	p.sessions = make(map[locktable.Session]*session)
-	p.committed = 1<<64 - 1
+	p.committed, p.written = 1<<64-1, 1<<64-1
 	p.history.Quorum, p.history.Audit = p.s.plan.quorum, p.audit
 	for i := range p.shards {
 		sh := &shard{p: p, id: i, armed: locktable.Never}
@@ -157,6 +158,7 @@ func (p *process) SetLog(l *replication.Log) {
 		}
 	}
 	if l != nil {
+		p.store.beginTerm(l)
 		p.s.checkTerm(p, l)
 		p.diverged, p.apart = false, false // its table is the one of the new term
 	} else {
@@ -204,6 +206,7 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 	p.mode, p.redirect = mode, active
 	p.s.checkMode(p)
 	p.s.checkConfirmed(p)
+	p.s.checkServing(p)
 	p.release()
 	if mode == contract.Serve && p.promoted > 0 {
 		p.s.checkPromises(p)
@@ -265,6 +268,12 @@ func (p *process) Committed(pos uint64) {
 	p.release()
 }
 
+// Written lets the answers to releases leave.
+func (p *process) Written(pos uint64) {
+	p.written = pos
+	p.release()
+}
+
 // release sends the answers that need not wait any longer.
 func (p *process) release() {
 	held := p.held
@@ -284,7 +293,11 @@ func (p *process) release() {
 
 // mustWait reports whether an answer waits for other nodes, or behind one of its session that does.
 func (p *process) mustWait(h *heldAnswer) bool {
-	return h.pos > p.committed || p.mode == contract.Freeze && p.quorum == nil ||
+	upTo := p.committed
+	if p.stores && h.a.kind == protocol.OpRelease {
+		upTo = max(upTo, p.written)
+	}
+	return h.pos > upTo || p.mode == contract.Freeze && p.quorum == nil ||
 		slices.ContainsFunc(p.held, func(o heldAnswer) bool { return o.r.session == h.r.session })
 }
 
@@ -309,6 +322,9 @@ func (p *process) reply(r *request, a answer, sh *shard, place locktable.Place, 
 	}
 	if p.log != nil && !p.s.eager(&a) && p.mustWait(&h) {
 		p.held = append(p.held, h)
+		if p.stores && a.kind != protocol.OpRelease {
+			p.store.file.Flush()
+		}
 		return
 	}
 	if a.kind == protocol.OpMoved && a.addr == "" {
@@ -330,6 +346,9 @@ func (p *process) logged() uint64 {
 func (p *process) kick() {
 	if p.log != nil && p.member != nil {
 		p.member.KickAll()
+		if p.stores {
+			p.store.noteChanges()
+		}
 	}
 }
 

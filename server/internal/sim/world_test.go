@@ -46,6 +46,7 @@ func newWorld(t *testing.T, seed uint64, nodes int, opts ...func(*plan)) *world 
 	w.plan = plan{
 		scripted: true, nodes: nodes, failback: -1, startupTimeout: time.Second, wall: 46_000_000 * time.Second,
 		latency: 200 * time.Microsecond, window: 1 << 30, chunk: 64 << 10, weights: make([]int, len(faults)),
+		peerWait: 30 * time.Second, flush: time.Millisecond, unit: 16,
 	}
 	for _, o := range opts {
 		o(&w.plan)
@@ -162,7 +163,7 @@ func (n *node) muteTo(id int, mute bool) {
 
 func (n *node) powerOff() {
 	n.kill()
-	n.disk.files.Crash(n.s.rng)
+	n.losePower()
 }
 
 func (w *world) replaceDisk(id int) {

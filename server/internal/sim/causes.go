@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+)
+
+// The causes for which sync mode may lose a confirmed change (guarantees.md). A restart is none of them.
+const (
+	splitBrain    = "split brain"
+	allGone       = "all nodes with the change have lost it or stay away"
+	newCluster    = "an empty node has taken itself for a new cluster"
+	notUpgraded   = "a node stores nothing"
+	releaseUndone = "a power cut has undone a release"
+)
+
+// contacts is what a process can know of the other nodes, by node.
+type contacts struct {
+	heard moments // when the node sent the latest message that has arrived here
+	news  moments // the same, or that has arrived at a peer before that peer sent one
+	met   moments // when the link last worked
+	up    moments // since when the node has accepted the dials of this process; 0: it refuses them
+
+	beganEmpty bool // without an epoch file and a table
+	metTable   bool // it has had a working link to a node with a table
+}
+
+// moments has a time for each node of a run.
+type moments [mostNodes]Time
+
+const mostNodes = 8
+
+// hear is called when a message arrives. theirs is what its sender had heard when it sent the message.
+func (c *contacts) hear(from int, sent Time, theirs *moments) {
+	c.heard[from] = sent
+	c.news[from] = max(c.news[from], sent)
+	for id, at := range theirs {
+		c.news[id] = max(c.news[id], at)
+	}
+}
+
+// noteContacts is called by the monitor.
+func (s *Sim) noteContacts(p *process) {
+	c := &p.contacts
+	for _, o := range s.nodes {
+		q := o.proc
+		if q == nil || s.now < s.refused[s.way(p.n.id, o.id)] {
+			c.up[o.id] = 0
+			continue
+		}
+		if c.up[o.id] == 0 {
+			c.up[o.id] = s.now
+		}
+		if s.talk(p, q) {
+			c.met[o.id] = s.now
+			c.metTable = c.metTable || q.position() != replication.Position{}
+		}
+	}
+}
+
+// talk reports whether two processes have lately heard each other over links that are still up.
+func (s *Sim) talk(p, q *process) bool {
+	out, in := p.outs[q.n.id], p.ins[q.n.id]
+	if out == nil || in == nil || !out.aUp || !in.bUp || out.b != q || q.stopping {
+		return false
+	}
+	return s.now-min(p.contacts.heard[q.n.id], q.contacts.heard[p.n.id]) < 2*heartbeat
+}
+
+// causeAtAnswer returns why a change that is confirmed now may be lost, or an empty text.
+func (s *Sim) causeAtAnswer() string {
+	switch {
+	case s.splitNodes != 0:
+		return splitBrain
+	case s.mixed():
+		return notUpgraded
+	}
+	return ""
+}
+
+// mixed reports whether some node of a cluster in sync mode runs a release that stores no table, or will do so.
+func (s *Sim) mixed() bool {
+	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.storesNothing && (n.proc != nil || !n.removed) })
+}
+
+// causeOfLoss returns why the active process may lack the latest confirmed change of the grant, or an empty text.
+func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
+	d := &f.debt
+	switch {
+	case s.splitNodes != 0 && (f.rivalled || f.crowded) && !d.released && p.hasMerged:
+		cause = splitBrain // the merge has given its place to a holder of the other side
+	case f.rivalled && !d.released && p.hasMerged && s.causeOfRival(f) != "":
+		cause = s.causeOfRival(f)
+	case p.tookOverUnaware(d.by.n, d.at):
+		cause = splitBrain
+	case d.released && d.by.n.boot != d.boot && d.by.store.flushedAt < d.at:
+		cause = releaseUndone
+	default:
+		cause = s.causeOfAbsence(p, f)
+	}
+	if cause != "" {
+		s.count("confirmed changes lost: " + cause)
+	}
+	return cause
+}
+
+// causeOfRival returns why the node that made the grant had lost an earlier one of the key, or an empty text. If that one
+// has the greater token, it wins the merge when its node returns.
+func (s *Sim) causeOfRival(f *fate) string {
+	others := s.fates.byKey[f.key]
+	for _, o := range others[:slices.Index(others, f)] {
+		if o.token > f.token {
+			return cmp.Or(o.debt.cause, allGone)
+		}
+	}
+	return ""
+}
+
+// tookOverUnaware reports whether the process ran, and has heard nothing of what a node did at that time or later: neither
+// from the node, nor from another standby (sync-mode.md 3).
+func (p *process) tookOverUnaware(n *node, at Time) bool {
+	news := p.contacts.news[n.id]
+	return n != p.n && news > 0 && news < at-heartbeat && p.longPauseAt < news
+}
+
+// causeOfAbsence returns why the process can do without all nodes that have the change, or an empty text.
+func (s *Sim) causeOfAbsence(p *process, f *fate) string {
+	d, cause := &f.debt, allGone
+	for _, n := range s.nodes {
+		confirmed := n == d.by.n && n.disk.directory == d.directory
+		switch {
+		case !confirmed && (n == p.n || d.released || !f.honours(n.copies())):
+		case n == p.n:
+			return ""
+		case !n.isIn(p.peers): // priority-failover.md 7
+		case s.now-max(p.begun, p.contacts.met[n.id]) > s.plan.peerWait-2*heartbeat:
+		case p.seemsNew(n):
+			cause = newCluster
+		default:
+			return ""
+		}
+	}
+	return cause
+}
+
+// seemsNew reports whether the process may take a node for one that was never started (sync-mode.md 4). A dial that
+// finds no answer takes a failure timeout.
+func (p *process) seemsNew(n *node) bool {
+	c := &p.contacts
+	refuses := c.up[n.id] == 0 || n.proc == nil || p.s.now-c.up[n.id] < failureTimeout+2*heartbeat
+	return c.beganEmpty && !c.metTable && refuses
+}
+
+// noteSplit is called when a term begins. Split brain begins if another node is active, or has gone on as the active node
+// after the process last heard of it.
+func (s *Sim) noteSplit(p *process) {
+	for _, r := range slices.Backward(s.terms) {
+		q := r.by
+		stillActive := !q.dead && q.active()
+		outlived := r == s.terms[len(s.terms)-1] && q.dead && p.tookOverUnaware(q.n, q.endedAt-heartbeat)
+		if q != p && (stillActive || outlived) {
+			s.splitNodes |= 1<<p.n.id | 1<<q.n.id
+		}
+	}
+}
+
+// noteReunion is called by the monitor. Split brain ends when both sides have stored the same table.
+func (s *Sim) noteReunion() {
+	active := s.active()
+	if s.splitNodes == 0 || active == nil {
+		return
+	}
+	for _, n := range s.nodes {
+		q := n.proc
+		follows := q != nil && !q.diverged && q.position().Term == active.proc.term.epoch && (!q.stores || q.store.idle())
+		if s.splitNodes&(1<<n.id) != 0 && !follows {
+			return
+		}
+	}
+	if s.sides() == 1 && active.proc.mode == contract.Serve {
+		s.splitNodes = 0
+	}
+}

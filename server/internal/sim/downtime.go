@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
+)
+
+// A stored lease stands still while its node has no current table. So downtime never shortens it, and an old table must not
+// be merged without need (sync-mode.md 5).
+
+// lastTable is what the checks know of the last process of a node that had a current table.
+type lastTable struct {
+	endedAt Time
+	alone   bool // it was active, and no standby was in sync
+}
+
+// restoredTable is the table that a process has read from its files.
+type restoredTable struct {
+	at   replication.Position
+	left map[uint64]Time // of each lease
+
+	replaced bool // by a snapshot, which may have the same position
+}
+
+// gap is a term that began with a table which may have lacked confirmed changes.
+type gap struct {
+	from replication.Position
+	term replication.Epoch
+}
+
+// isRestored reports whether the process still has the table that it has read from its files.
+func (p *process) isRestored() bool {
+	return p.restored.at != replication.Position{} && p.position() == p.restored.at && !p.restored.replaced
+}
+
+// noteRestored is called when a process has read its files.
+func (s *Sim) noteRestored(p *process) {
+	p.contacts.beganEmpty = p.n.disk.epoch.N == 0 && p.position() == replication.Position{}
+	p.restored = restoredTable{at: p.position(), left: map[uint64]Time{}}
+	if !p.isRestored() {
+		return
+	}
+	s.count("tables restored from their files")
+	table := p.grants()
+	for token, c := range table {
+		p.restored.left[token] = c.until - s.now
+	}
+	p.copies.at, p.copies.held, p.copies.restored = p.position(), table, true
+	s.allowStandstill(p)
+	s.ages.delayed(s.now) // the downtime is no part of a stored age
+	s.checkValues(p)
+}
+
+// allowStandstill is called by the monitor. The leases of a restored table may begin to run at any time.
+func (s *Sim) allowStandstill(p *process) {
+	if !p.isRestored() {
+		return
+	}
+	for token, left := range p.restored.left {
+		s.fates.byToken[token].lateness.promise(s.now+left+monitorEvery, s.allowance)
+	}
+}
+
+// noteLastTable is called with a process that is about to end.
+func (s *Sim) noteLastTable(p *process) {
+	if p.isRestored() || p.position() == (replication.Position{}) {
+		return
+	}
+	p.n.last = lastTable{endedAt: s.now, alone: p.active() && len(p.member.Status().InSync) == 0}
+}
+
+// checkDowntime is called when a process first serves in a term that began with its restored table. Each lease that its
+// node has confirmed must have what was left of it when the node went down.
+func (s *Sim) checkDowntime(p *process) {
+	table := p.grants()
+	for _, token := range slices.Sorted(maps.Keys(p.restored.left)) {
+		f := s.fates.byToken[token]
+		d := &f.debt
+		isOwn := d.by != nil && d.by.n == p.n && d.by != p && d.cause == ""
+		if !isOwn || f.ended || f.expired || s.fates.ended[f.request] || d.until <= p.n.last.endedAt || p.hasMerged {
+			continue
+		}
+		s.count("leases checked after a downtime")
+		want := p.term.began + d.until - p.n.last.endedAt
+		if table[token].until < want && s.now < want {
+			s.fail("n%d ends the lease of %s as %d at %v, so the downtime has cost it %v", p.n.id, f.key, token, table[token].until, want-table[token].until)
+		}
+	}
+}
+
+// checkOldTable is called when an active process has merged the table of a standby.
+func (s *Sim) checkOldTable(p, standby *process) {
+	if !standby.isRestored() {
+		return
+	}
+	for token := range standby.restored.left {
+		delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
+	}
+	at := standby.position()
+	if standby.n.last.alone || s.splitNodes != 0 || s.plan.mixed {
+		return
+	}
+	if slices.ContainsFunc(s.gaps, func(g gap) bool { return g.from.Compare(at) <= 0 && at.Term.Less(g.term) }) {
+		s.count("restored tables merged because of a gap")
+		return
+	}
+	for _, token := range slices.Sorted(maps.Keys(standby.restored.left)) {
+		f := s.fates.byToken[token]
+		if f.expired && f.promised.end < standby.begun && p.has(f) {
+			s.fail("n%d has %s as %d again from the old table of n%d, although its lease has expired", p.n.id, f.key, token, standby.n.id)
+		}
+	}
+}
+
+// copies returns the grants that a node has, in its memory or else in its files.
+func (n *node) copies() map[uint64]copyOf {
+	if n.proc != nil {
+		return n.proc.grants()
+	}
+	_, saved, err := tablefile.Open(tablefile.Config{
+		FS: n.disk.files.Clone(), Logger: slog.New(slog.DiscardHandler), Clock: func() time.Duration { return 0 },
+	})
+	n.must(err)
+	table := locktable.New(locktable.Config{DefaultLease: defaultLease, MaxLease: n.maxLease(), MaxFinished: 1 << 16, MaxWaitersPerKey: 1 << 16})
+	now := locktable.Time(n.s.now)
+	table.Follow(now)
+	for record := range saved.Records {
+		if record.Kind == replication.TableChange {
+			table.Apply(now, &record.Change)
+		}
+	}
+	held := map[uint64]copyOf{}
+	addGrants(held, table, 0)
+	return held
+}
