@@ -144,7 +144,7 @@ func TestIDsAreUsedAgain(t *testing.T) {
 	}
 }
 
-// Each id keeps its state directory. Only quorum mode has the locks in there.
+// Each id keeps its state directory. Only async mode has no locks in there.
 func TestAllAddressesChangeAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"async", "sync", "quorum"} {
@@ -162,7 +162,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 			}
 			c.startAll(after)
 			c.tokenRises(after[0])
-			if c.quorum {
+			if mode != "async" {
 				c.stillHeld(after[0].machine, held)
 				c.released(after[0].machine, held)
 			} else if left := c.status(after[0].machine).Held; left != 1 {

@@ -54,7 +54,7 @@ func (c *cluster) restartAlone() {
 	c.active(1)
 }
 
-// The first node restarts with a late network. It gets the locks of an active peer, and those of a
+// In async mode, the first node restarts with a late network. It gets the locks of an active peer, and those of a
 // standby. Either node may run the latest release.
 func TestEmptyFirstNodeMerges(t *testing.T) {
 	t.Parallel()
@@ -69,7 +69,7 @@ func TestEmptyFirstNodeMerges(t *testing.T) {
 		"a standby of the release": {pausedPeer: true, releasedNode: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 2, true, "--replication=sync")
+			c := newCluster(t, 2, true, "--replication=async")
 			if tt.releasedNode != 0 {
 				c.Node(tt.releasedNode).Binary = released(t, "stiled")
 			}
@@ -110,7 +110,7 @@ func BenchmarkMerge(b *testing.B) {
 }
 
 func timeMerge(b *testing.B, locks int, restart bool) time.Duration {
-	c, err := rig.New(rig.Options{Binary: stiled, Nodes: 2, Relays: true, Dir: b.TempDir()})
+	c, err := rig.New(rig.Options{Binary: stiled, Nodes: 2, Relays: true, Dir: b.TempDir(), Flags: []string{"--replication=async"}})
 	must(b, err)
 	defer c.Close()
 	settle := func() {

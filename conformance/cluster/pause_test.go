@@ -112,10 +112,10 @@ func (c *cluster) latency(id int, d time.Duration) time.Duration {
 	return took[len(took)*99/100]
 }
 
-// A paused or slow standby doesn't slow the active node, and catches up soon.
+// In async mode, a paused or slow standby doesn't slow the active node, and catches up soon.
 func TestSlowStandby(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true)
+	c := startCluster(t, 3, true, "--replication=async")
 	l := c.load()
 	calm := c.latency(1, time.Second)
 

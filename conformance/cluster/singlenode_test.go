@@ -11,12 +11,12 @@ import (
 
 const (
 	stopWarning    = "stopping while locks are held"
-	singleNodeCure = "set --replication quorum, which also works with a single node"
+	singleNodeCure = "to keep locks across a restart, remove --replication async"
 	clusterCure    = "restart one node at a time"
 )
 
-// A node that ran with the defaults changes to the file of docs/install.md. From then on, a lock and its
-// token survive a stop and a crash. The rig's flags override the file's address and its state directory.
+// A node that ran with the defaults changes to the file of docs/install.md. A lock and its token
+// survive that change, a stop and a crash. The rig's flags override the file's address and its state directory.
 func TestPermanentInstallation(t *testing.T) {
 	t.Parallel()
 	_, settings := documentedBlock(t, "install.md", "A permanent installation")
@@ -26,7 +26,7 @@ func TestPermanentInstallation(t *testing.T) {
 
 	defaults := withoutPeers(t, stiled)
 	defaults.start(1)
-	_, before, _ := rig.Granted(answers(t, defaults.dial(1), "A door 0 3600", "A door "))
+	_, token, _ := rig.Granted(answers(t, defaults.dial(1), "A door 0 3600", "A door "))
 	defaults.stop(1)
 
 	c := withoutPeers(t, stiled, "--config", file, "--state-dir", defaults.Node(1).StateDir())
@@ -37,10 +37,7 @@ func TestPermanentInstallation(t *testing.T) {
 		answers(t, conn, "H 1 test the-secret-of-the-clients", "H ")
 		return conn
 	}
-	_, token, _ := rig.Granted(answers(t, start(), "A door -1 3600", "A door "))
-	if token <= before {
-		t.Errorf("token %d in quorum mode, after %d", token, before)
-	}
+	answers(t, start(), "A door -1 3600", "T door")
 	for _, end := range []func(){func() { c.stop(1) }, c.Node(1).Kill} {
 		end()
 		conn := start()
@@ -61,6 +58,7 @@ func TestSingleNodeWarnsOfLocksThatItsStopFrees(t *testing.T) {
 		{mode: "async", peers: true, held: 3, warns: true},
 		{mode: "async", held: 0},
 		{mode: "async", peers: true, held: 0},
+		{mode: "sync", held: 3},
 		{mode: "quorum", held: 3},
 	} {
 		t.Run(fmt.Sprintf("%+v", try), func(t *testing.T) {
@@ -86,7 +84,7 @@ func TestSingleNodeWarnsOfLocksThatItsStopFrees(t *testing.T) {
 // Neither a standby nor a node that hands off its role loses a lock.
 func TestOnlyTheLastNodeWarnsOfItsLocks(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, false, append([]string{"--replication=sync"}, steady...)...)
+	c := startCluster(t, 3, false, append([]string{"--replication=async"}, steady...)...)
 	c.hold(1, 3, time.Hour)
 	c.stop(3)
 	c.stop(1)

@@ -50,8 +50,8 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// A node without reachable peers serves alone after the startup timeout, whether they refuse
-// connections or are silent.
+// A new node serves alone after the startup timeout if its peers refuse connections. In async mode it also does if
+// they are silent.
 func TestAloneAtStart(t *testing.T) {
 	t.Parallel()
 	t.Run("refused", func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestAloneAtStart(t *testing.T) {
 		}
 	})
 	t.Run("silent", func(t *testing.T) {
-		c := newCluster(t, 3, true, "--startup-timeout=800ms")
+		c := newCluster(t, 3, true, "--startup-timeout=800ms", "--replication=async")
 		c.Net.Partition([]int{2}, []int{1, 3})
 		start := time.Now()
 		c.start(2)
@@ -115,21 +115,24 @@ func (c *cluster) returnsWithTheLock() {
 	}
 }
 
-// A node that can't dial at its start, as behind a late sidecar, waits for the startup timeout. After
-// that it serves, but a rolling restart must not go on.
+// A node that can't dial at its start, as behind a late sidecar, waits for its peers. In async mode it serves after
+// the startup timeout, but a rolling restart must not go on.
 func TestRefusedAtRestart(t *testing.T) {
 	t.Parallel()
-	t.Run("within the startup timeout", func(t *testing.T) {
-		c := startCluster(t, 3, true)
-		c.restartRefused("--startup-timeout=30s")
-		time.Sleep(4 * failureTimeout)
-		if c.Node(1).Said("this node is active") || c.probe(1, "/readyz") == http.StatusOK {
-			t.Errorf("node 1 is active or ready: %+v", c.status(1))
-		}
-		c.returnsWithTheLock()
-	})
+	for mode, flags := range map[string][]string{"sync": nil, "async": {"--startup-timeout=30s"}} {
+		t.Run("it waits/"+mode, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, 3, true, "--replication="+mode)
+			c.restartRefused(flags...)
+			time.Sleep(4 * failureTimeout)
+			if c.Node(1).Said("this node is active") || c.probe(1, "/readyz") == http.StatusOK {
+				t.Errorf("node 1 is active or ready: %+v", c.status(1))
+			}
+			c.returnsWithTheLock()
+		})
+	}
 	t.Run("for longer", func(t *testing.T) {
-		c := startCluster(t, 3, true)
+		c := startCluster(t, 3, true, "--replication=async")
 		c.restartRefused()
 		c.active(1)
 		ready, active, problems := c.probe(1, "/readyz"), c.probe(1, "/active"), c.status(1).Problems

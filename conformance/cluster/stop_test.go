@@ -42,10 +42,19 @@ func TestStopOverASlowLine(t *testing.T) {
 }
 
 // If the standby receives no data, it is not ready, and both nodes report a problem. The active
-// node stops in time and logs that locks are lost.
+// node stops in time and logs what becomes of its locks.
 func TestStandbyWithoutData(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, true, "--stop-timeout=3s")
+	for mode, outcome := range map[string]string{"sync": "the locks stay on the disk", "async": "locks that no standby has are lost"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			stopBesideAStandbyWithoutData(t, mode, outcome)
+		})
+	}
+}
+
+func stopBesideAStandbyWithoutData(t *testing.T, mode, outcome string) {
+	c := startCluster(t, 2, true, "--stop-timeout=3s", "--replication="+mode)
 	c.Net.CutData(1, 2)
 	c.hold(1, 50, time.Minute)
 	for id, ready := range map[int]bool{1: true, 2: false} {
@@ -56,8 +65,8 @@ func TestStandbyWithoutData(t *testing.T) {
 		ok(t, err)
 	}
 	c.stop(1)
-	if logs := c.Logs(); !strings.Contains(logs, "locks that no standby has are lost") || strings.Contains(logs, "connections closed at --stop-timeout") {
-		t.Error("node 1 did not log in time that locks are lost")
+	if logs := c.Logs(); !strings.Contains(logs, outcome) || strings.Contains(logs, "connections closed at --stop-timeout") {
+		t.Errorf("node 1 did not log in time: %s", outcome)
 	}
 }
 
@@ -113,8 +122,8 @@ func TestSuccessorDies(t *testing.T) {
 	c.released(3, held)
 }
 
-// When all nodes have died, locks are free, and tokens go on: above what is on
-// the disks, and above the clock where the disks are lost as well.
+// When all nodes have died, tokens go on: above what is on the disks, and above the clock where the disks are lost
+// as well. Only then are the locks free.
 func TestAllDie(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, false)
@@ -136,6 +145,9 @@ func TestAllDie(t *testing.T) {
 		}
 		ok(t, c.StartAll())
 		c.settled(1)
+		if !wipe {
+			c.released(1, held)
+		}
 		again := c.hold(1, 10, time.Minute)
 		for i := range again {
 			if again[i].token <= held[i].token {
