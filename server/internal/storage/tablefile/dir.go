@@ -89,6 +89,17 @@ func (d *dir) syncData(name string) error {
 	return errors.Join(disk.SyncData(file), file.Close())
 }
 
+// Remove frees the file at once if the volume may need its space for the next snapshot. Otherwise it does that slowly,
+// which delays no flush.
+func (d *dir) Remove(name string) error {
+	size, _ := d.Size(name) // Remove reports the error
+	free, volume := d.space()
+	if volume > 0 && free < 2*size && os.Remove(d.path(name)) == nil {
+		return d.Sync()
+	}
+	return d.Dir.Remove(name)
+}
+
 func (d *dir) Sync() error { return disk.SyncDir(string(d.Dir)) }
 
 func (d *dir) closeMark() {
