@@ -79,6 +79,8 @@ func OpenStore(dir string) (*Store, error) {
 	if err := disk.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("state directory %s can't be created: %w; %s", dir, err, remedy(err))
 	}
+	_, err := os.Stat(filepath.Join(dir, lockFile))
+	isNew := err != nil
 	lock, err := disk.Create(filepath.Join(dir, lockFile), os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("state directory %s can't be written: %w; %s", dir, err, remedy(err))
@@ -93,7 +95,11 @@ func OpenStore(dir string) (*Store, error) {
 		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(strings.TrimSpace(string(pid)), err.Error()))
 	}
 	// The pid is for the error above. A node must also start when the disk is full.
-	_, _ = lock.WriteAt(fmt.Appendf(nil, "pid %-*d", pidLen-len("pid "), os.Getpid()), 0)
+	text := fmt.Sprintf("pid %-*d", pidLen-len("pid "), os.Getpid())
+	if isNew {
+		text += tableMark // a backup may have a table without this file
+	}
+	_, _ = lock.WriteAt([]byte(text), 0)
 	opened := time.Now()
 	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
 	s.version.Store(firstVersion)

@@ -18,9 +18,6 @@ func (s *Store) TableIsMarked() bool {
 
 // MarkTable is called before a node stores its lock table.
 func (s *Store) MarkTable() error {
-	if s.TableIsMarked() {
-		return nil
-	}
 	_, err := s.lock.WriteAt([]byte(tableMark), pidLen)
 	if err != nil {
 		return err

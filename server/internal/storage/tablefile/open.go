@@ -50,21 +50,18 @@ func Exists(stateDir string) bool {
 func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
 	files := dirIn(h.StateDir)
 	cfg := Config{FS: files, Dir: string(files.Dir), Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
-	file, saved, err := Open(cfg)
-	if err == nil && h.isStale(saved) {
-		file.wal.Abandon()
-		files.closeMark()
-		err = h.removeStale()
-		if err == nil {
-			file, saved, err = Open(cfg)
+	if h.isStale() {
+		err := h.removeStale()
+		if err != nil {
+			return nil, nil, h.explain(err)
 		}
 	}
+	err := h.Store.MarkTable()
 	if err != nil {
 		return nil, nil, h.explain(err)
 	}
-	err = h.Store.MarkTable()
+	file, saved, err := Open(cfg)
 	if err != nil {
-		file.wal.Abandon()
 		return nil, nil, h.explain(err)
 	}
 	return newWriter(file, files), saved, nil
@@ -76,27 +73,22 @@ func (h Home) Read() (*cluster.Saved, error) {
 	if !Exists(h.StateDir) {
 		return nil, nil
 	}
+	if h.isStale() {
+		return nil, h.explain(h.removeStale())
+	}
 	l := new(loader)
 	log, err := openLog(dirIn(h.StateDir), l)
 	if err != nil {
 		return nil, h.explain(err)
 	}
-	saved := l.saved(0, 0)
-	err = log.Close()
-	if err == nil && h.isStale(saved) {
-		return nil, h.explain(h.removeStale())
-	}
-	return saved, h.explain(err)
+	return l.saved(0, 0), h.explain(log.Close())
 }
 
 // Remove removes the files.
 func (h Home) Remove() error { return h.explain(removeAll(dirIn(h.StateDir))) }
 
-// isStale reports whether a release that stores no table has changed the locks since the files were written.
-func (h Home) isStale(saved *cluster.Saved) bool {
-	hasTable := saved.Position != replication.Position{}
-	return hasTable && !h.Store.TableIsMarked() && saved.Note.Epoch.Less(replication.Epoch(h.Store.Known()))
-}
+// isStale reports whether a release that stores no table has run since the files were written.
+func (h Home) isStale() bool { return !h.Store.TableIsMarked() && Exists(h.StateDir) }
 
 func (h Home) removeStale() error {
 	h.Logger.Warn("removing the stored lock table: a release that doesn't store it has run since", slog.String("dir", filepath.Join(h.StateDir, DirName)))
