@@ -245,8 +245,8 @@ func (r *run) powerCutTorn() {
 // powerCutTwice cuts the power while the log begins a new file, and again while the nodes start.
 func (r *run) powerCutTwice() {
 	within := 5 * time.Second
-	if r.Mode == judge.Async {
-		within = 0 // there is no log
+	if r.Mode != judge.Quorum {
+		within = 0 // no new file is due so soon
 	}
 	r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(12), newFile), within, r.anyLoss())
 	r.Net.Heal()
@@ -266,16 +266,18 @@ func (r *run) powerCutLagging() {
 	r.random.Shuffle(len(standbys), func(i, j int) { standbys[i], standbys[j] = standbys[j], standbys[i] })
 	first := standbys[:r.plan.Nodes/2+1]
 	lagging := first[1:]
+	promotions := r.BecameActive()
 	r.cutLinks(func() {
 		r.Net.Partition(lagging, r.except(lagging...))
 		time.Sleep(failureTimeout / 2)
 		r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, disk.Everything)
 	})
+	keptRole := r.BecameActive() == promotions // a node that has taken over meanwhile need not wait
 	r.start(first...)
-	switch r.Mode {
-	case judge.Sync:
+	if r.Mode == judge.Sync && keptRole {
 		r.awaitPeers(first...)
-	case judge.Quorum:
+	}
+	if r.Mode == judge.Quorum {
 		r.until("a majority serves", func() error {
 			if len(r.serving()) == 0 {
 				return errors.New("no node does")
@@ -283,7 +285,6 @@ func (r *run) powerCutLagging() {
 			return nil
 		})
 		time.Sleep(failureTimeout / 2)
-	case judge.Async:
 	}
 	r.start(r.except(first...)...)
 }
