@@ -418,13 +418,13 @@ func TestWaitOutlivesRestart(t *testing.T) {
 	}
 	defer ports.Free(addr)
 	n, dir := &node{addr: addr}, t.TempDir()
-	n.start(t, dir)
+	n.start(t, dir, "--replication=async")
 	run(t, n.env(), "acquire", "k", "--lease", "10m").want(t, 0)
 	p := begin(t, n.env(), "lock", "k", "--", "echo", "done")
 	within(t, 10*time.Second, "it waits", func() bool { _, w, _ := n.count(t); return w == 1 })
 	n.kill()
 	time.Sleep(8 * time.Second)
 	n.admin = ""
-	n.start(t, dir) // without any lock, as it is alone
+	n.start(t, dir, "--replication=async") // without any lock
 	p.end(t, 30*time.Second).result().want(t, 0, "done")
 }
