@@ -9,7 +9,8 @@ import (
 
 // A stream replaces a standby's table. That loses nothing only if the sender's table includes the standby's. So a node
 // sends no stream to a standby whose table it does not include, and an active node first merges that table
-// (priority-failover.md 7). It follows that a node's table includes every table that the node has had.
+// (priority-failover.md 7). It follows that a node's table includes every table that the node has had, except for a
+// restored one (gaps.go).
 //
 // A node may not know that it includes a table. That costs a needless merge of the standby's last changes (common.go).
 // A released lock stays released, because its end is remembered until every node in the list has it, or until

@@ -266,7 +266,11 @@ func (m *Member) DialFailed(now Time, peer uint8, refused, incompatible bool) {
 // keep the payload.
 func (m *Member) Receive(now Time, peer uint8, payload []byte) {
 	if replication.IsFrame(payload) {
+		wasRestored := m.isRestored()
 		epoch, err := m.replica.apply(peer, payload)
+		if wasRestored && !m.isRestored() {
+			m.included = nil // a snapshot may replace a restored table without a merge
+		}
 		m.streamed(now, peer, epoch, err)
 		return
 	}
