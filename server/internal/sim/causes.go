@@ -61,6 +61,8 @@ func (s *Sim) noteContacts(p *process) {
 	}
 }
 
+func (s *Sim) talksTo(p *process, n *node) bool { return n.proc != nil && s.talk(p, n.proc) }
+
 // talk reports whether two processes have lately heard each other over links that are still up.
 func (s *Sim) talk(p, q *process) bool {
 	out, in := p.outs[q.n.id], p.ins[q.n.id]
@@ -137,6 +139,7 @@ func (s *Sim) causeOfAbsence(p *process, f *fate) string {
 			return ""
 		case !n.isIn(p.peers): // priority-failover.md 7
 		case s.now-max(p.begun, p.contacts.met[n.id]) > s.plan.peerWait-2*heartbeat:
+		case p.term.waited > s.plan.peerWait-2*heartbeat && p.failedMerges > 0: // sync-mode.md 4
 		case p.seemsNew(n):
 			cause = newCluster
 		default:
@@ -154,15 +157,21 @@ func (p *process) seemsNew(n *node) bool {
 	return c.beganEmpty && !c.metTable && refuses
 }
 
-// noteSplit is called when a term begins. Split brain begins if another node is active, or has gone on as the active node
-// after the process last heard of it.
+// noteSplit is called when a term begins. Split brain begins if another node is active. It also does if that node has gone on
+// as the active node out of the process's hearing, or was taken for one that was never started, and may resume after a restart
+// (sync-mode.md 4).
 func (s *Sim) noteSplit(p *process) {
 	for _, r := range slices.Backward(s.terms) {
 		q := r.by
 		stillActive := !q.dead && q.active()
-		outlived := r == s.terms[len(s.terms)-1] && q.dead && p.tookOverUnaware(q.n, q.endedAt-heartbeat)
+		wasHidden := q.n != p.n && q.endedAt-max(p.contacts.news[q.n.id], p.begun) > 2*heartbeat
+		mayComeBack := s.now-q.endedAt < s.plan.peerWait && !s.talksTo(p, q.n)
+		outlived := r == s.terms[len(s.terms)-1] && q.dead && mayComeBack && (wasHidden || p.seemsNew(q.n))
 		if q != p && (stillActive || outlived) {
 			s.splitNodes |= 1<<p.n.id | 1<<q.n.id
+		}
+		if p.log.Term().Less(r.epoch) {
+			s.splitNodes |= 1<<len(s.nodes) - 1 // any node may have a table that seems to be later (sync-mode.md 5)
 		}
 	}
 }

@@ -57,6 +57,8 @@ type checks struct {
 	together [][]Time // since when two nodes have both been active, 0 if they are not
 	service  service
 
+	monitoring bool // the present event is a monitor's
+
 	probes int
 	digest []byte
 }
@@ -68,6 +70,7 @@ type term struct {
 	by      *process
 	start   uint64 // its first position
 	began   Time
+	waited  Time // since the start of its process, or since another node was active
 	base    replication.Position
 	floor   uint64            // the highest token of the table that it began with
 	digests map[uint64]uint64 // of its table, by position
@@ -241,7 +244,7 @@ func (s *Sim) checkEpoch(p *process, e replication.Epoch, start uint32) {
 // linked reports whether two processes have both links, and neither had a fault
 // lately.
 func (s *Sim) linked(p, q *process) bool {
-	for _, v := range p.member.Status().Peers {
+	for _, v := range s.statusOf(p).Peers {
 		if int(v.ID) == q.n.id && !v.Reachable {
 			return false
 		}
@@ -295,15 +298,16 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 	s.checkBeside(p, r)
 	if s.plan.sync {
 		s.noteSplit(p)
-		s.noteCauses(p)
 	}
 	if s.plan.sync && !handedOff {
 		s.noteGap(p, r)
 	}
+	r.waited = s.now - max(p.begun, s.standstill.activeAt)
 	s.terms = append(s.terms, r)
 	s.byEpoch[r.epoch] = append(s.byEpoch[r.epoch], r)
 	p.term = r
 	if s.plan.sync {
+		s.noteCauses(p)
 		s.noteStranded(p)
 		s.checkLoss(p, r)
 	}
@@ -609,7 +613,8 @@ func (s *Sim) overlap(r *term, h *hold) bool {
 	which, cut, calm := s.single(since)
 	bad := h.term == r.number || calm
 	if !bad && s.plan.sync {
-		owed := s.fates.byToken[h.token].debt.cause == ""
+		debt := &s.fates.byToken[h.token].debt
+		owed := debt.cause == "" && debt.until > s.now
 		bad = owed || (which != 0 && !cut && s.answeredSafely(h, which))
 	}
 	return bad
@@ -753,6 +758,7 @@ const monitorEvery = 100 * time.Millisecond
 // monitor checks the cluster as a whole from time to time.
 func (s *Sim) monitor() {
 	s.after(monitorEvery, s.monitor)
+	s.monitoring = true
 	s.checkService()
 	s.checkSickness()
 	if s.plan.quorum {
@@ -774,6 +780,15 @@ func (s *Sim) monitor() {
 	if len(s.disturbed) > 4000 {
 		s.disturbed = slices.DeleteFunc(s.disturbed, func(d disturbance) bool { return d.to < s.now-time.Minute })
 	}
+}
+
+// statusOf returns the status of a process. The monitors ask often, and change nothing.
+func (s *Sim) statusOf(p *process) *contract.Status {
+	isCurrent := s.monitoring && p.statusAt == s.events
+	if !isCurrent {
+		p.status, p.statusAt = p.member.Status(), s.events
+	}
+	return &p.status
 }
 
 // checkPair fails if two nodes stay active though they can reach each other.

@@ -199,7 +199,7 @@ func (s *Sim) checkCopies(p *process) {
 		s.checkLateness(p, f, held[token].until)
 	}
 	c.at, c.held, c.restored = p.position(), held, false
-	if !p.member.Status().Syncing {
+	if !s.statusOf(p).Syncing {
 		c.delay, c.unlisted = 0, false
 	}
 }
@@ -225,7 +225,7 @@ func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 // that table be merged (sync-mode.md 5).
 func (s *Sim) onlyCopy(p *process, f *fate) bool {
 	d := &f.debt
-	return d.until > s.now && f.honours(p.copies.held) && d.cause != splitBrain && d.cause != notUpgraded
+	return d.until > s.now && f.honours(p.copies.held) && !f.honours(p.grants()) && d.cause != splitBrain && d.cause != notUpgraded
 }
 
 // causeOfEnd returns why a copy of the grant may be dropped now, or an empty text.
@@ -253,6 +253,7 @@ func (s *Sim) stillPromised(f *fate) bool {
 // monitorCopies looks at all tables from time to time, also in a test that follows a script.
 func (s *Sim) monitorCopies() {
 	s.after(monitorEvery, s.monitorCopies)
+	s.monitoring = true
 	s.allowOutage()
 	for _, n := range s.alive() {
 		s.checkCopies(n.proc)

@@ -17,7 +17,7 @@ import (
 // lastTable is what the checks know of the last process of a node that had a current table.
 type lastTable struct {
 	endedAt Time
-	alone   bool // it was active, and no standby was in sync
+	alone   bool // it was active, and no standby of its list was in sync
 }
 
 // restoredTable is the table that a process has read from its files.
@@ -37,6 +37,11 @@ type gap struct {
 // isRestored reports whether the process still has the table that it has read from its files.
 func (p *process) isRestored() bool {
 	return p.restored.at != replication.Position{} && p.position() == p.restored.at && !p.restored.replaced
+}
+
+// beganRestored reports whether the term of the process began with that table.
+func (p *process) beganRestored() bool {
+	return p.restored.at != replication.Position{} && p.term.base == p.restored.at && !p.restored.replaced
 }
 
 // noteRestored is called when a process has read its files.
@@ -72,7 +77,8 @@ func (s *Sim) noteLastTable(p *process) {
 	if p.isRestored() || p.position() == (replication.Position{}) {
 		return
 	}
-	p.n.last = lastTable{endedAt: s.now, alone: p.active() && len(p.member.Status().InSync) == 0}
+	isListed := func(id int) bool { return s.nodes[id].isIn(p.peers) }
+	p.n.last = lastTable{endedAt: s.now, alone: p.active() && !slices.ContainsFunc(p.member.Status().InSync, isListed)}
 }
 
 // checkDowntime is called when a process first serves in a term that began with its restored table. Each lease that its
@@ -80,6 +86,7 @@ func (s *Sim) noteLastTable(p *process) {
 func (s *Sim) checkDowntime(p *process) {
 	table := p.grants()
 	for _, token := range slices.Sorted(maps.Keys(p.restored.left)) {
+		delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
 		f := s.fates.byToken[token]
 		d := &f.debt
 		isOwn := d.by != nil && d.by.n == p.n && d.by != p && d.cause == ""
@@ -96,14 +103,16 @@ func (s *Sim) checkDowntime(p *process) {
 
 // checkOldTable is called when an active process has merged the table of a standby.
 func (s *Sim) checkOldTable(p, standby *process) {
+	if standby.isRestored() || p.beganRestored() {
+		for token := range standby.grants() {
+			delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
+		}
+	}
 	if !standby.isRestored() {
 		return
 	}
-	for token := range standby.restored.left {
-		delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
-	}
 	at := standby.position()
-	if standby.n.last.alone || s.splitNodes != 0 || s.plan.mixed {
+	if !at.Term.Less(p.term.epoch) || standby.n.last.alone || s.splitNodes != 0 || s.plan.mixed {
 		return
 	}
 	if slices.ContainsFunc(s.gaps, func(g gap) bool { return g.from.Compare(at) <= 0 && at.Term.Less(g.term) }) {

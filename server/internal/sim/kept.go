@@ -35,7 +35,7 @@ func (s *Sim) noteDebt(p *process, a *answer) {
 		return
 	}
 	d.until = min(a.ends, f.promised.end)
-	d.record = d.record || a.kind == protocol.OpFinish
+	d.record = a.kind == protocol.OpFinish || (d.record && a.kind != protocol.OpKeep) // a record is not renewed
 	d.released = a.kind == protocol.OpRelease
 	s.charge(p, f)
 	if !d.listed {
@@ -89,7 +89,7 @@ func (s *Sim) checkServing(p *process) {
 		return
 	}
 	s.checkKept(p, p.grants())
-	if p.promoted > 0 && p.term.base == p.restored.at && !p.restored.replaced {
+	if p.promoted > 0 && p.beganRestored() {
 		s.checkDowntime(p)
 	}
 }

@@ -82,6 +82,8 @@ type process struct {
 	member   contract.Member
 	priority *cluster.Member // the member, without a quorum
 	speaks   int
+	status   contract.Status // see statusOf
+	statusAt int
 	voter
 	syncMode
 	admission

@@ -162,6 +162,7 @@ var scriptedFor = map[mutant]string{
 	leftOutUnawares:      "TestStandbyIsNotLeftOutUnawares",
 	exclusionNotPassedOn: "TestStandbyLearnsOfItsExclusionFromAnother",
 	oldTableMerged:       "TestNodeReturnsAfterAWeek",
+	gapIgnored:           "TestTableInAGapIsMerged",
 
 	continuesLostRows: "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:    "TestSnapshotWithRowsInLostFiles",

@@ -217,16 +217,30 @@ func TestLengthOfTheWait(t *testing.T) {
 	})
 }
 
-// The cluster has gone on without a confirmed grant. The table that has it is in a gap, so it is merged.
-func TestLateNodeBringsItsGrantBack(t *testing.T) {
+func TestTableOfANodeThatServedAloneIsMerged(t *testing.T) {
 	w := missGrant(t, crashStandby)
 	w.servesAfter(peerWait, peerWait+heartbeat).hold("new")
-	w.nodes[1].kill() // the gap is stored too
-	w.nodes[1].start()
-	w.servesAfter(0, failureTimeout+heartbeat)
 	w.nodes[0].start()
 	w.run(time.Second)
 	w.wantHeld("missed", "new", "old")
+}
+
+// The cluster has gone on without a confirmed grant, which a standby has stored.
+func TestTableInAGapIsMerged(t *testing.T) {
+	w := startCluster(t, 1, 3, inSync)
+	last := w.nodes[2]
+	last.kill()
+	w.nodes[0].hold("missed")
+	w.run(heartbeat)
+	w.allDown((*node).kill)
+	last.start()
+	w.servesAfter(peerWait, peerWait+heartbeat).hold("new")
+	last.kill() // the gap is stored too
+	last.start()
+	w.servesAfter(0, failureTimeout+heartbeat)
+	w.nodes[1].start()
+	w.run(time.Second)
+	w.wantHeld("missed", "new")
 }
 
 // The node with the later table can't become active, and the other one would have to merge that table. The merge would
@@ -250,6 +264,22 @@ func TestNodeWaitsForALaterTable(t *testing.T) {
 			w.wantHeld("missed")
 		})
 	}
+}
+
+// After split brain, a snapshot replaces the restored table of one side. A standby of that side still has its lock.
+func TestReplacedTableIsNotIncluded(t *testing.T) {
+	w := startCluster(t, 1, 3, inSync, func(p *plan) { p.failback = time.Second })
+	first, last := w.nodes[0], w.nodes[2]
+	w.split(0, 1)
+	w.split(1, 2)
+	w.run(2 * time.Second)
+	first.hold("lock")
+	last.proc.pause(6 * time.Second)
+	first.kill()
+	w.healAll()
+	first.start()
+	w.run(8 * time.Second)
+	w.wantHeld("lock")
 }
 
 // The link between the active node and a standby is broken. The other standby passes on that the first one is left out.

@@ -114,6 +114,7 @@ func (s *Sim) resendTime(from, to int) (late Time) {
 	for _, n := range []*node{s.nodes[from], s.nodes[to]} {
 		for wait := firstResend; s.now+late < n.lossUntil && s.chance(n.lossRate); wait *= 2 {
 			late += wait
+			s.history.overdueAt = max(s.history.overdueAt, s.now+late) // that may be long after the fault
 		}
 	}
 	return late

@@ -211,6 +211,7 @@ func (s *Sim) step(until Time) bool {
 		s.fail("the run does not end")
 	}
 	e.f()
+	s.monitoring = false
 	return true
 }
 
@@ -271,7 +272,7 @@ func (s *Sim) latency(from, to int) Time {
 	if s.chance(s.plan.late) {
 		d += s.between(0, s.plan.latest)
 		if d > heartbeat/2 && max(from, to) < len(s.nodes) {
-			s.history.overdueAt = s.now
+			s.history.overdueAt = max(s.history.overdueAt, s.now)
 		}
 	}
 	return d + s.resendTime(from, to) + s.addedDelay(from, to)

@@ -203,7 +203,6 @@ var focus = map[mutant]Options{
 	neverSure:           {Faults: []string{"long-downtime"}},
 	hastyComeback:       {Faults: []string{"crash"}, Nodes: 2},
 	restoredLeasesRun:   {Faults: []string{"crashes"}},
-	gapIgnored:          {Faults: []string{"long-downtime", "crash"}, Nodes: 2},
 }
 
 const (
@@ -242,7 +241,6 @@ var harm = map[mutant]string{
 	releaseBeforeWrite: "before the write",
 	neverSure:          "no node has served",
 	restoredLeasesRun:  "the downtime has cost it",
-	gapIgnored:         droppedCopy,
 
 	partialOffer: droppedCopy, standbyNotMerged: droppedCopy, greatestPermitsStay: droppedCopy,
 	silenceForgotten: "no node has served",

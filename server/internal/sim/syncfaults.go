@@ -115,7 +115,7 @@ func (s *Sim) addedDelay(from, to int) (d Time) {
 	for _, n := range []*node{s.nodes[from], s.nodes[to]} {
 		if s.now < n.delay.until {
 			d += s.between(n.delay.least, n.delay.most)
-			s.history.overdueAt = s.now
+			s.history.overdueAt = max(s.history.overdueAt, s.now)
 		}
 	}
 	return d

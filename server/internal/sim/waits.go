@@ -20,7 +20,7 @@ func (s *Sim) noteFollowers() {
 		return
 	}
 	a := active.proc
-	for _, id := range a.member.Status().InSync {
+	for _, id := range s.statusOf(a).InSync {
 		p := s.nodes[id].proc
 		if p == nil || !s.talk(p, a) || p.position().Term != a.term.epoch || !p.n.disk.tableWorks() || !s.steady(a.n, p.n) {
 			continue
@@ -49,19 +49,23 @@ func (s *Sim) knowsAll(p *process) bool {
 
 func (s *Sim) missesAPeer(p *process) bool {
 	return slices.ContainsFunc(s.nodes, func(n *node) bool {
-		return n != p.n && n.isIn(p.peers) && (n.proc == nil || !s.talk(p, n.proc))
+		return n != p.n && n.isIn(p.peers) && !s.talksTo(p, n)
 	})
 }
 
 // mayAwaitPeers reports whether the process may still wait for a peer that is missing, or that has a later table and can't
 // become active with it.
 func (s *Sim) mayAwaitPeers(p *process) bool {
+	if !p.stores {
+		// It can't be told that a peer waits, and gives that peer its turn.
+		return slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.stores && s.mayAwaitPeers(n.proc) })
+	}
 	missing := s.missesAPeer(p) || slices.ContainsFunc(s.alive(), func(n *node) bool {
 		q := n.proc
 		return p.position().Compare(q.position()) < 0 && (!q.healthy() || s.missesAPeer(q))
 	})
 	since := max(s.standstill.faultAt, s.standstill.activeAt, p.wokeAt)
-	return p.stores && missing && s.now-since <= s.plan.peerWait && !s.knowsAll(p)
+	return missing && s.now-since <= s.plan.peerWait && !s.knowsAll(p)
 }
 
 // noteGap is called when a term begins without a handoff.
