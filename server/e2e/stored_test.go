@@ -225,8 +225,8 @@ func TestWaitForAPeerThatMayHaveLocks(t *testing.T) {
 		t.Errorf("the log has %s", logged)
 	}
 	for i := 1; i < 3; i++ {
-		answer := c.try(i, "A after-their-end 2 60")
-		if answer != "E A after-their-end no-active" || c.withAdmin(i).state().Ready {
+		answer := c.try(i, "A free 1 60")
+		if answer != "T free" || c.withAdmin(i).state().Ready {
 			t.Errorf("node %d answers %q, or is ready", i, answer)
 		}
 	}
