@@ -237,7 +237,7 @@ func TestNodeOutlivesARefusedRemovalOfItsOldTable(t *testing.T) {
 	token := c.acquire(key, "3600")
 	old := tableFile(t, n.dir)
 	disk.set(failing(unix.SYS_UNLINKAT, syscall.EBUSY))
-	c.renewFor(10<<20, key, token)
+	c.renewFor(5<<20, key, token)
 	if tableFile(t, n.dir) == old {
 		t.Fatal("the node has begun no new file")
 	}

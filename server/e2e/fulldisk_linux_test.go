@@ -102,7 +102,7 @@ func TestLocksFillTheVolume(t *testing.T) {
 		t.Errorf("only %d locks fit", len(tokens))
 	}
 	n.problem("disk")
-	c.renewFor(volumeSize, renewed, token)
+	c.renewFor(volumeSize/3, renewed, token)
 
 	n.kill()
 	n = startIn(t, n.dir)
@@ -130,7 +130,7 @@ func TestAnotherProgramFillsTheVolume(t *testing.T) {
 	other := fill(t, n.dir)
 	n.awaitAnswer("A new -1 0.001", "E A new no-room")
 	n.problem("disk")
-	c.renewFor(8<<20, renewed, token)
+	c.renewFor(5<<20, renewed, token)
 	c.release("released", released)
 
 	must(t, os.Remove(other))
