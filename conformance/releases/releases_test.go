@@ -17,11 +17,20 @@ func TestEachReleaseHasItsData(t *testing.T) {
 		{"7eae1296", certificate, "-client.json"},
 	} {
 		for _, commit := range Since(data.since) {
-			path := data.prefix + commit + data.suffix
-			_, err := os.Stat("../" + path)
-			if err != nil {
-				t.Errorf("release %s lacks conformance/%s. Run: python3 conformance/releases/record.py %[1]s", commit, path)
-			}
+			wantData(t, commit, data.prefix+commit+data.suffix)
 		}
+	}
+	const lastWithoutStoredTable = "9e581772"
+	for _, commit := range Since(lastWithoutStoredTable)[1:] {
+		wantData(t, commit, stored+commit+"-sync")
+		wantData(t, commit, stored+commit+"-sync-three")
+	}
+}
+
+func wantData(t *testing.T, commit, path string) {
+	t.Helper()
+	_, err := os.Stat("../" + path)
+	if err != nil {
+		t.Errorf("release %s lacks conformance/%s. Run: python3 conformance/releases/record.py %[1]s", commit, path)
 	}
 }
