@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"iter"
+	"log/slog"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/locktable"
@@ -35,6 +36,9 @@ func (m *Member) Restore(saved *Saved, clock func() Time) {
 	if saved.Position != (replication.Position{}) {
 		m.epochs.know(saved.Position.Term)
 		m.epochs.know(m.replica.restore(saved))
+		locks := 0
+		m.replica.each(func(s *locktable.Shard) { locks += s.Grants() })
+		m.log(slog.LevelInfo, "read the stored lock table", slog.Int("locks", locks), slog.String("position", saved.Position.String()))
 	}
 	m.begin(clock())
 }

@@ -30,7 +30,7 @@ func Start(term replication.Epoch, start uint32) replication.Position {
 func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
 	m.counts.promotions++
 	// The term is made from the state of a standby, so the role changes after it.
-	startsAlone := m.startsAlone()
+	startsAlone, restarts := m.startsAlone(), m.isRestored()
 	m.term = term{began: m.now, beganAlone: m.alone(), epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
 	m.role, m.why = contract.Active, why
 	if m.actions.Diverged() {
@@ -54,8 +54,8 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	}
 	m.awaitStandbys()
 	level := slog.LevelWarn
-	if handed || m.term.forkPoint == (replication.Position{}) {
-		level = slog.LevelInfo // a handoff, or the first term of the cluster
+	if handed || restarts || m.term.forkPoint == (replication.Position{}) {
+		level = slog.LevelInfo // a handoff, a restart, or the first term of the cluster
 	}
 	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
 		slog.Uint64("fork_term", uint64(m.term.forkPoint.Term.N)), slog.Uint64("fork_position", m.term.forkPoint.Pos))
