@@ -11,6 +11,7 @@
 //   - nextepoch.go: how the next epoch follows from the highest known one and the clock
 //   - store.go: the file with the highest one
 //   - epochfile.go: the format of that file
+//   - tablemark.go: the sign that no release without a stored table has run
 package fencing
 
 import "sync/atomic"
