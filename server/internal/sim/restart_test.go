@@ -327,6 +327,28 @@ func TestRestartBesideADeadPeer(t *testing.T) {
 	}
 }
 
+// A start that ends before the node is active neither uses up the time in which it may come back, nor renews it.
+func TestSecondRestartBesideADeadPeer(t *testing.T) {
+	for downFor, wait := range map[Time]Time{peerWait / 4: 0, peerWait / 2: peerWait} {
+		for name, end := range map[string]func(*node){"crash": endings["crash"], "stop": endings["stop"]} {
+			t.Run(fmt.Sprint(name, downFor), func(t *testing.T) {
+				w := startCluster(t, 1, 2, inSync)
+				w.nodes[1].kill()
+				w.nodes[0].hold("lock")
+				w.run(2 * time.Second)
+				for range 2 {
+					w.allDown(end)
+					w.run(downFor)
+					w.nodes[0].start()
+					w.run(heartbeat)
+				}
+				w.servesAfter(max(0, wait-heartbeat), wait+failureTimeout+heartbeat)
+				w.wantHeld("lock")
+			})
+		}
+	}
+}
+
 // The dead peer comes back, takes over and grants a lock. The note on the first node's disk must name it by then.
 func TestRestartAfterThePeerHasReturned(t *testing.T) {
 	w := startCluster(t, 1, 2, inSync)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
@@ -35,6 +36,13 @@ func (m *Member) cameBackInTime() bool {
 		}
 	}
 	return true
+}
+
+// mayComeBackAgain reports whether the note from before the restart is still true, so that it serves another restart too.
+func (m *Member) mayComeBackAgain() bool {
+	c := &m.comeback
+	isIgnored := func(p *peer) bool { return p.usable() && c.awaited&bit(p.id) == 0 }
+	return m.now < c.until && m.election.lastActive <= m.startedAt && m.isRestored() && !slices.ContainsFunc(m.peers, isIgnored)
 }
 
 // isPresent reports whether the peer can pass on its changes, and would wait for this node after a restart.

@@ -141,6 +141,8 @@ func (m *Member) wantedNote() Note {
 	last := &m.disk.note
 	note := Note{Serial: last.Serial, Epoch: m.epochs.known, Gaps: m.gaps}
 	switch {
+	case m.mayComeBackAgain():
+		return *last // a write would renew its time
 	case m.role == contract.Active:
 		note.Term = m.term.epoch
 		for _, p := range m.peers {

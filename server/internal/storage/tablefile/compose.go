@@ -129,8 +129,9 @@ func (c *composer) addChanges(last uint64) {
 // reports whether they are the last ones.
 func (c *composer) addRows() (complete bool) {
 	limit := len(c.buf) + min(max(rowsPerChange*len(c.buf), leastRows), mostRows)
-	for more := true; len(c.buf) < limit; {
+	for len(c.buf) < limit {
 		var at uint64
+		var more bool
 		c.portion, at, more = c.rows.Rows(mostRows, c.portion[:0]) // a whole portion, so that no change comes between its rows
 		c.addChanges(at)
 		if c.rows == nil {

@@ -99,7 +99,7 @@ func Open(cfg Config) (*File, *cluster.Saved, error) {
 	whole := l.table != nil
 	f.composer = composer{whole: whole, hadTable: whole, position: saved.Position, clock: l.last.clock, note: saved.Note}
 	f.composer.sizes.load(l)
-	f.inbox.note = saved.Note
+	f.note = saved.Note
 	f.space.used = l.bytes
 	f.written.position = saved.Position
 	f.state.Written, f.state.Flushed = saved.Position, saved.Position
@@ -157,6 +157,7 @@ func (f *File) write(now time.Duration) error {
 	c := &f.composer
 	turns, note := f.take()
 	f.noteDue = f.noteDue || note != c.note
+	isNews := f.noteDue && (c.log != nil || note.Serial != 0) // else a batch would renew the time of the restored note
 	c.note = note
 	beginsSnapshot := len(turns) == 0 && f.isUsable() && f.mayBeginSnapshot()
 	if f.noteDue || beginsSnapshot {
@@ -186,7 +187,7 @@ func (f *File) write(now time.Duration) error {
 		f.space.inSnapshot = 0
 	}
 	f.fill()
-	changed := len(c.buf) > empty || c.position != before || c.flags&(hasNote|ends) != 0
+	changed := len(c.buf) > empty || c.position != before || c.flags&(begins|ends) != 0 || isNews
 	if !changed && !tick {
 		return nil
 	}
@@ -338,7 +339,7 @@ func (f *File) State(now time.Duration) cluster.DiskState {
 
 // Close writes and flushes what is left. No flush may be under way.
 func (f *File) Close() error {
-	f.noteDue = true // for the time of the stop
+	f.noteDue = f.noteDue || f.composer.log != nil // for the time of the stop
 	f.Write()
 	if f.wal == nil {
 		return nil // the failure is in the log

@@ -72,6 +72,11 @@ func TestTimeIsWrittenWhileAPeerIsIgnored(t *testing.T) {
 	if saved.DownFor != 0 || saved.Note != (cluster.Note{Term: note.Term, Awaited: 2}) {
 		t.Errorf("down for %v, with the note %+v", saved.DownFor, saved.Note)
 	}
+	r.pass(10 * time.Second)
+	must(t, r.file.Close())
+	if again := r.start(); again.DownFor != 10*time.Second || again.Note != saved.Note {
+		t.Errorf("after a second restart: down for %v, with the note %+v", again.DownFor, again.Note)
+	}
 }
 
 func TestChangeIsWrittenAtOnceAndFlushedSoon(t *testing.T) {
