@@ -92,6 +92,8 @@ func (s *Sim) mixed() bool {
 func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
 	d := &f.debt
 	switch {
+	case !p.stores:
+		cause = notUpgraded // a removed node may come back with its old release
 	case s.splitNodes != 0 && (f.rivalled || f.crowded) && !d.released && p.hasMerged:
 		cause = splitBrain // the merge has given its place to a holder of the other side
 	case f.rivalled && !d.released && p.hasMerged && s.causeOfRival(f) != "":
