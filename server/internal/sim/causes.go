@@ -192,6 +192,6 @@ func (s *Sim) noteReunion() {
 		}
 	}
 	if s.sides() == 1 && active.proc.mode == contract.Serve {
-		s.splitNodes = 0
+		s.splitNodes, s.reunitedAt = 0, s.now
 	}
 }

@@ -37,6 +37,7 @@ type checks struct {
 
 	debts      []*fate // whose confirmed leases may not have ended yet
 	splitNodes uint    // those on the sides of a split brain that has not ended, as bits
+	reunitedAt Time    // when the last one ended
 	gaps       []gap
 
 	ages     ages

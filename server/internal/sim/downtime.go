@@ -101,6 +101,11 @@ func (s *Sim) checkDowntime(p *process) {
 	}
 }
 
+// noteRivalTerm is called when the process has merged a table that may be of a later term.
+func (s *Sim) noteRivalTerm(p *process) {
+	s.gaps = append(s.gaps, gap{replication.Position{Term: p.term.epoch}, p.tried})
+}
+
 // checkOldTable is called when an active process has merged the table of a standby.
 func (s *Sim) checkOldTable(p, standby *process) {
 	if standby.isRestored() || p.beganRestored() {

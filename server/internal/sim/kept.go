@@ -38,6 +38,9 @@ func (s *Sim) noteDebt(p *process, a *answer) {
 	d.record = a.kind == protocol.OpFinish || (d.record && a.kind != protocol.OpKeep) // a record is not renewed
 	d.released = a.kind == protocol.OpRelease
 	s.charge(p, f)
+	if a.made < s.reunitedAt {
+		d.cause = splitBrain // the answer has waited during the merge
+	}
 	if !d.listed {
 		d.listed = true
 		s.debts = append(s.debts, f)

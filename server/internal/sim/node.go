@@ -462,6 +462,9 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 		if text == "merge interrupted" || other == nil || !p.s.linked(p, other) {
 			p.failedMerges++
 		}
+		if text != "merged a standby's lock table" || other == nil || p.term.epoch.Less(other.position().Term) {
+			p.s.noteRivalTerm(p)
+		}
 		if text == "merged a standby's lock table" && other != nil {
 			p.s.noteMerged(other)
 			p.s.checkOldTable(p, other)

@@ -282,6 +282,23 @@ func TestReplacedTableIsNotIncluded(t *testing.T) {
 	w.wantHeld("lock")
 }
 
+// A standby goes down with the table of the side that then loses the merge. The term of that table is the later one.
+func TestTableOfTheWinnerOutlastsARestart(t *testing.T) {
+	w := startCluster(t, 1, 3, inSync)
+	w.split(0, 1)
+	w.split(0, 2)
+	w.run(3 * time.Second)
+	w.nodes[2].kill()
+	w.healAll()
+	w.run(3 * time.Second)
+	w.nodes[0].hold("lock")
+	w.run(time.Second)
+	w.allDown((*node).powerOff)
+	w.startAll()
+	w.run(time.Second)
+	w.wantHeld("lock")
+}
+
 // The link between the active node and a standby is broken. The other standby passes on that the first one is left out.
 func TestStandbyLearnsOfItsExclusionFromAnother(t *testing.T) {
 	w := startCluster(t, 1, 3, inSync)

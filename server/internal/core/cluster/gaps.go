@@ -45,6 +45,15 @@ func (m *Member) noteGap(term replication.Epoch) {
 	}
 }
 
+// noteRivalTerm is called when a merge ends. This node's term goes on, but a node that is away may keep a table of the
+// other side. That table may be of a later term, and must not supersede the tables of this one.
+func (m *Member) noteRivalTerm(g *merging) {
+	mayBeLater := !g.standby || m.term.epoch.Less(g.with.state.Position.Term)
+	if mayBeLater && m.term.epoch.Less(m.epochs.known) {
+		m.gaps.add(Gap{From: replication.Position{Term: m.term.epoch}, To: m.epochs.known})
+	}
+}
+
 // supersedes reports whether the peer has a restored table whose confirmed changes are all part of this node's past.
 func (m *Member) supersedes(p *peer) bool {
 	at := p.state.Position

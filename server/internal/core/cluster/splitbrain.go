@@ -183,6 +183,7 @@ func (m *Member) endMerge(g *merging) {
 	m.split.merging, g.with.apartSince = nil, m.now
 	rows, conflicts := m.do().EndMerge(m.now - max(g.since, m.resumedAt)) // the other node may have served during a pause
 	m.counts.conflicts += uint64(conflicts)
+	m.noteRivalTerm(g)
 	m.awaitStandbys()
 	level, text := slog.LevelWarn, "merged another active node's lock table"
 	if g.standby {
