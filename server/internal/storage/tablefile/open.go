@@ -126,6 +126,11 @@ func Discard(stateDir string) (kept string, err error) {
 	if err != nil {
 		return "", err
 	}
+	l := new(loader)
+	_ = wal.Read(files, l.add) // damage is a reason to discard the files
+	if errors.Is(l.check(), ErrLater) {
+		return "", fmt.Errorf("the lock table in %s can't be discarded: %w", files.Dir, ErrLater)
+	}
 	kept = files.path(fmt.Sprint("discarded-", rand.Uint64()))
 	err = disk.MakeSubdir(kept)
 	if err != nil {
