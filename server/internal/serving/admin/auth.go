@@ -68,9 +68,9 @@ func (s *Server) changer(h http.HandlerFunc) http.Handler {
 }
 
 // withoutSecret says what to do about a change that a node without secrets refuses. For a stuck
-// lock, a restart is the wrong first advice: it can free every other lock too.
+// lock, a restart is the wrong first advice: in async mode it can free every other lock too.
 func withoutSecret(path string) string {
-	const restart = "restart the node with --admin-secret-file (or --secret-file); a node without peers loses all locks at a restart, unless it runs in quorum mode"
+	const restart = "restart the node with --admin-secret-file (or --secret-file); in async mode, a node without peers loses all locks at a restart"
 	if path != "/break" && path != softBreakPath {
 		return "moving the active role or closing connections needs a secret, and this node has none: " + restart
 	}
