@@ -1,6 +1,9 @@
 package node
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -215,4 +218,30 @@ func TestReleaseNeedsNoFlush(t *testing.T) {
 		n.Table().Committed(log.Pos())
 		check(false, 2)
 	})
+}
+
+// halfClosed is a connection whose input has ended after some lines.
+type halfClosed struct {
+	net.Conn
+	lines io.Reader
+}
+
+func (c halfClosed) Read(b []byte) (int, error) { return c.lines.Read(b) }
+
+func TestHalfClosedClientGetsAFreeKey(t *testing.T) {
+	for stall, want := range map[time.Duration]string{1200 * time.Millisecond: "A k 1 30\n", halfClosedFor + time.Second: ""} {
+		synctest.Test(t, func(t *testing.T) {
+			n, log := clusterNode(t)
+			n.commits.flush = func() {}
+			ours, theirs := net.Pipe()
+			defer func() { _ = ours.Close() }()
+			n.ServeConn(halfClosed{theirs, strings.NewReader("A k 0 30\n")})
+			time.Sleep(stall)
+			n.Table().Committed(log.Pos())
+			got, _ := bufio.NewReader(ours).ReadString('\n')
+			if held := n.Status().Held; got != want || (held == 1) != (want != "") {
+				t.Errorf("after %v: %q, and %d locks are held", stall, got, held)
+			}
+		})
+	}
 }

@@ -15,8 +15,9 @@ import (
 const tlsHandshake = 0x16
 
 // halfClosedFor is how long the end of the input waits for the disk and the standbys. A client that closes its sending
-// half after its request, as nc and socat do, then gets the grant of a free key as in async mode.
-const halfClosedFor = 100 * time.Millisecond
+// half after its request, as nc and socat do, then gets the grant of a free key as in async mode, also while a standby
+// stalls.
+const halfClosedFor = 2 * time.Second
 
 // input is what a connection has received. Only its reader uses it.
 type input struct {
