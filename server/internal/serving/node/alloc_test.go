@@ -80,6 +80,22 @@ func TestAllocsOfAWholeNode(t *testing.T) {
 	}
 }
 
+// With default settings, the way to the disk and back allocates nothing either. Only the upkeep of each second does.
+func TestAllocsOfANodeThatStoresItsTable(t *testing.T) {
+	if raceEnabled || invariants.Enabled {
+		t.Skip("a checked build allocates")
+	}
+	a := tcp(t, node.StartAlone(t))
+	a.nc.SetDeadline(time.Now().Add(time.Minute))
+	allocs := testing.AllocsPerRun(500, func() {
+		a.write("A some/key 0 30\n")
+		a.releaseOf("some/key")
+	})
+	if allocs > 0 {
+		t.Errorf("%.0f allocations for an acquire and its release", allocs)
+	}
+}
+
 // TestAllocsOfACluster checks that replication allocates for a batch of changes, not for each change.
 // Every collection of that garbage would scan the whole lock table.
 func TestAllocsOfACluster(t *testing.T) {

@@ -8,24 +8,22 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 )
 
 // StartPair starts two nodes in this process. It returns the active one and its listener when the other
 // has its table.
 func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	var listeners []net.Listener
 	var peers contract.List
 	for id := range uint8(2) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		listeners, peers = append(listeners, l), append(peers, contract.Peer{ID: id, Addr: l.Addr().String()})
 	}
 	var nodes []*Runtime
@@ -34,24 +32,46 @@ func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
 			c.PeerList, c.Self, c.Replication, c.StateDir = peers, i, replication, stateDir(t)
 			c.FailureTimeout = patience // a slow machine must not cause a failover
 		})
-		store, err := fencing.OpenStore(cfg.StateDir)
-		must(err)
-		rc := RuntimeConfig{Config: cfg, Store: store, Wall: time.Now, Log: slog.New(slog.DiscardHandler), History: new(History)}
-		if replication == "quorum" {
-			rc.Quorum, err = OpenQuorumLog(cfg, rc.Log)
-			must(err)
-		}
-		rt := NewRuntime(rc)
-		go rt.Node().Serve(l)
-		nodes = append(nodes, rt)
-		t.Cleanup(func() {
-			rt.Node().Shutdown(context.Background())
-			rt.Close()
-			store.Close()
-		})
+		nodes = append(nodes, startOnDisk(t, cfg, l))
 	}
 	waitFor(t, "an active node with a standby", func() bool {
 		return nodes[0].Status().Role == contract.Active.String() && nodes[1].Status().Complete
 	})
 	return listeners[0], nodes[0]
+}
+
+// StartAlone starts a node with default settings, and returns its listener.
+func StartAlone(t *testing.T) net.Listener {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rt := startOnDisk(t, with(func(c *config.Config) { c.StateDir = stateDir(t) }), l)
+	waitFor(t, "an active node", func() bool { return rt.Status().Role == contract.Active.String() })
+	return l
+}
+
+// startOnDisk starts a node that stores its locks.
+func startOnDisk(t *testing.T, cfg *config.Config, l net.Listener) *Runtime {
+	store, err := fencing.OpenStore(cfg.StateDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rc := RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: slog.New(slog.DiscardHandler), History: new(History)}
+	if cfg.Replication == "quorum" {
+		rc.Quorum, err = OpenQuorumLog(cfg, rc.Log)
+	} else {
+		rc.Table, rc.Saved, err = tablefile.Home{StateDir: cfg.StateDir, Store: store, Logger: rc.Log}.Open(clusterloop.BootClock)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	rt := NewRuntime(rc)
+	go rt.Node().Serve(l)
+	t.Cleanup(func() {
+		rt.Node().Shutdown(context.Background())
+		rt.Close()
+		store.Close()
+	})
+	return rt
 }

@@ -93,7 +93,11 @@ func (l *Log) Reserve(bytes int64) error {
 		return err
 	}
 	end := s.size + s.unused
-	_, err = file.WriteAt(appendFiller(nil, end, bytes), end)
+	skip := end % int64(len(filler))
+	if int64(len(l.filler)) < skip+bytes {
+		l.filler = appendFiller(nil, 0, bytes+int64(len(filler)))
+	}
+	_, err = file.WriteAt(l.filler[skip:skip+bytes], end)
 	if err == nil {
 		s.unused += bytes
 		return nil

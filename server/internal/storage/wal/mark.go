@@ -34,8 +34,8 @@ func (p position) less(q position) bool {
 	return p.offset < q.offset
 }
 
-func (p position) encode() []byte {
-	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(make([]byte, 0, 20), p.segment), p.offset)
+func (p position) encode(buf []byte) []byte {
+	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(buf[:0], p.segment), p.offset)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -45,7 +45,7 @@ func decodeMark(b []byte) (p position) {
 		return position{}
 	}
 	p = position{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
-	if string(p.encode()) != string(b) {
+	if string(p.encode(nil)) != string(b) {
 		return position{}
 	}
 	return p
@@ -104,7 +104,7 @@ func (l *Log) end() position { return position{l.last().number, uint64(l.size)} 
 func (l *Log) setMark(to position) error {
 	falls := to.less(l.mark)
 	l.mark, l.lost = to, false
-	if err := l.fs.WriteAt(MarkName, to.encode(), 0); err != nil || !falls {
+	if err := l.fs.WriteAt(MarkName, to.encode(l.markBuf[:]), 0); err != nil || !falls {
 		return err
 	}
 	return l.fs.SyncFile(MarkName)

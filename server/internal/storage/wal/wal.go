@@ -101,8 +101,10 @@ type Log struct {
 	obsolete []*segment // before segments, and still on the disk
 	refusal  error      // of the removal of the first of them
 
-	mark position
-	lost bool
+	mark    position
+	markBuf [20]byte
+	filler  []byte // for Reserve
+	lost    bool
 
 	ahead int64 // how much the last file grows at once
 }
@@ -115,6 +117,7 @@ type segment struct {
 	damage *CorruptError // what a write has noticed
 
 	checkpoints []checkpoint // see Log.From
+	place       [16]byte     // for checksum, which would allocate it
 }
 
 func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
@@ -134,7 +137,7 @@ func (l *Log) Truncated() int { return l.truncated }
 func (l *Log) last() *segment { return l.segments[len(l.segments)-1] }
 
 func (s *segment) checksum(offset int64, index, data []byte) uint32 {
-	var place [16]byte
+	place := &s.place
 	binary.LittleEndian.PutUint64(place[:], s.number)
 	binary.LittleEndian.PutUint64(place[8:], uint64(offset))
 	sum := crc32.Update(0, castagnoli, place[:])
