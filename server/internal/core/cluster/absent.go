@@ -97,11 +97,11 @@ func (m *Member) extendWaits(gap time.Duration) {
 	}
 }
 
-// waitForAbsent returns the wait for the peer, and logs it once. An ordinary election, and nodes that start together,
-// take less time than that.
+// waitForAbsent returns the wait for the peer, and logs it once. An ordinary election, nodes that start together, and
+// one that is back in time take less than that.
 func (m *Member) waitForAbsent(p *peer) electionWait {
 	e := &m.election
-	if e.loggedAbsent&bit(p.id) == 0 && m.now-e.lastActive >= m.cfg.FailureTimeout {
+	if e.loggedAbsent&bit(p.id) == 0 && m.now-e.lastActive >= 2*m.cfg.FailureTimeout {
 		e.loggedAbsent |= bit(p.id)
 		m.log(slog.LevelWarn, "waiting for a peer that may have locks which this node lacks", slog.Int("peer", int(p.id)),
 			slog.String("address", m.Addr(p.id)), slog.Duration("at_most", m.waitLeft(p)))
