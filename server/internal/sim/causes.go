@@ -98,8 +98,10 @@ func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
 		cause = splitBrain // the merge has given its place to a holder of the other side
 	case f.rivalled && !d.released && p.hasMerged && s.causeOfRival(f) != "":
 		cause = s.causeOfRival(f)
-	case p.tookOverUnaware(d.by.n, d.at):
+	case p.tookOverUnaware(d.by.n, d.at) || p.tookOverBeside(d.by):
 		cause = splitBrain
+	case d.released && p.hasMerged && s.isInGap(d.position):
+		cause = allGone // the cluster has gone on without the release, and has merged an older table since
 	case d.released && d.by.n.boot != d.boot && d.by.store.flushedAt < d.at:
 		cause = releaseUndone
 	default:
@@ -127,7 +129,15 @@ func (s *Sim) causeOfRival(f *fate) string {
 // from the node, nor from another standby (sync-mode.md 3).
 func (p *process) tookOverUnaware(n *node, at Time) bool {
 	news := p.contacts.news[n.id]
-	return n != p.n && news > 0 && news < at-heartbeat && p.longPauseAt < news
+	return n != p.n && news > 0 && news < at-heartbeat && p.longPauseAt < news+failureTimeout
+}
+
+// tookOverBeside reports whether the process and another one were both standbys, and have each taken over without a link
+// to the other (priority-failover.md 1).
+func (p *process) tookOverBeside(q *process) bool {
+	began := q.term.began
+	ranThen := q != p && p.begun < began && p.longPauseAt < began && !p.beganRestored()
+	return ranThen && p.term.base.Term == q.term.base.Term && p.contacts.met[q.n.id] < began+2*heartbeat && !p.s.talksTo(p, q.n)
 }
 
 // causeOfAbsence returns why the process can do without all nodes that have the change, or an empty text.
@@ -187,7 +197,8 @@ func (s *Sim) noteReunion() {
 	for _, n := range s.nodes {
 		q := n.proc
 		follows := q != nil && !q.diverged && q.position().Term == active.proc.term.epoch && (!q.stores || q.store.idle())
-		if s.splitNodes&(1<<n.id) != 0 && !follows {
+		ofTheLoser := q != nil && active.proc.term.epoch.Less(q.position().Term)
+		if ofTheLoser || (s.splitNodes&(1<<n.id) != 0 && !follows) {
 			return
 		}
 	}

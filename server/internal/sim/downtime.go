@@ -101,6 +101,10 @@ func (s *Sim) checkDowntime(p *process) {
 	}
 }
 
+func (s *Sim) isInGap(at replication.Position) bool {
+	return slices.ContainsFunc(s.gaps, func(g gap) bool { return g.from.Compare(at) < 0 && at.Term.Less(g.term) })
+}
+
 // noteRivalTerm is called when the process has merged a table that may be of a later term.
 func (s *Sim) noteRivalTerm(p *process) {
 	s.gaps = append(s.gaps, gap{replication.Position{Term: p.term.epoch}, p.tried})
@@ -113,14 +117,14 @@ func (s *Sim) checkOldTable(p, standby *process) {
 			delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
 		}
 	}
-	if !standby.isRestored() {
+	if !standby.isRestored() || standby.begun > p.mergeBegan { // the offer may be that of the process before
 		return
 	}
 	at := standby.position()
 	if !at.Term.Less(p.term.epoch) || standby.n.last.alone || s.splitNodes != 0 || s.plan.mixed {
 		return
 	}
-	if slices.ContainsFunc(s.gaps, func(g gap) bool { return g.from.Compare(at) <= 0 && at.Term.Less(g.term) }) {
+	if s.isInGap(at) {
 		s.count("restored tables merged because of a gap")
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 // In sync mode, a node that serves has every confirmed change, whichever nodes have crashed, stopped or lost power
@@ -15,7 +16,8 @@ import (
 type debt struct {
 	by              *process // that has sent the answer; nil: there was none
 	at              Time
-	directory, boot int // of that process's node then
+	position        replication.Position // of its table then
+	directory, boot int                  // of that process's node then
 
 	until            Time // the lease lasts at least that long
 	record, released bool
@@ -51,7 +53,7 @@ func (s *Sim) noteDebt(p *process, a *answer) {
 func (s *Sim) charge(p *process, f *fate) {
 	d := &f.debt
 	d.by, d.at, d.directory, d.boot = p, s.now, p.n.disk.directory, p.n.boot
-	d.cause = s.causeAtAnswer()
+	d.position, d.cause = p.position(), s.causeAtAnswer()
 }
 
 // honours reports whether a table has the latest confirmed change of the grant.

@@ -299,6 +299,20 @@ func TestTableOfTheWinnerOutlastsARestart(t *testing.T) {
 	w.wantHeld("lock")
 }
 
+// The winner of a merge has no link to a standby of the loser, and answers without it.
+func TestStandbyOfTheLoserIsNotSure(t *testing.T) {
+	w := startCluster(t, 1, 3, inSync)
+	w.split(0, 1)
+	w.split(0, 2)
+	w.run(3 * time.Second)
+	w.heal(0, 1)
+	w.run(2 * time.Second)
+	w.nodes[0].hold("lock")
+	w.nodes[0].kill()
+	w.nodes[1].kill()
+	w.servesAfter(peerWait-failureTimeout, peerWait+failureTimeout)
+}
+
 // The link between the active node and a standby is broken. The other standby passes on that the first one is left out.
 func TestStandbyLearnsOfItsExclusionFromAnother(t *testing.T) {
 	w := startCluster(t, 1, 3, inSync)

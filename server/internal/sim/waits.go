@@ -70,7 +70,8 @@ func (s *Sim) mayAwaitPeers(p *process) bool {
 
 // noteGap is called when a term begins without a handoff.
 func (s *Sim) noteGap(p *process, r *term) {
-	if s.knowsAll(p) {
+	hasMore := func(n *node) bool { return n != p.n && r.base.Compare(n.proc.position()) < 0 }
+	if s.knowsAll(p) && !slices.ContainsFunc(s.alive(), hasMore) {
 		s.count("takeovers that must not wait")
 		return
 	}

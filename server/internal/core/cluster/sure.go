@@ -77,6 +77,8 @@ func (m *Member) receiveStanding(p *peer, s *Standing) {
 	case p.state.Role == contract.Active:
 		p.answerNow = true // the active node times the answer
 		m.takeWord(p, s.Word)
+	case p.state.Diverged && p.id == m.sureness.by.Term.Node:
+		m.doubt() // the winner of the merge goes on without this node, in a term that may be the earlier one
 	case s.Word.Out&bit(m.cfg.Self) != 0 && m.sureness.by.before(s.Word):
 		m.doubt()
 	}
