@@ -17,7 +17,7 @@ import (
 // lastTable is what the checks know of the last process of a node that had a current table.
 type lastTable struct {
 	endedAt Time
-	alone   bool // it was active, and no standby of its list was in sync
+	alone   bool // it was active, and no standby of its list was in sync; or its files may be from such a time
 }
 
 // restoredTable is the table that a process has read from its files.
@@ -78,7 +78,9 @@ func (s *Sim) noteLastTable(p *process) {
 		return
 	}
 	isListed := func(id int) bool { return s.nodes[id].isIn(p.peers) }
-	p.n.last = lastTable{endedAt: s.now, alone: p.active() && !slices.ContainsFunc(p.member.Status().InSync, isListed)}
+	alone := p.active() && !slices.ContainsFunc(p.member.Status().InSync, isListed)
+	mayHaveBeenAlone := p.term != nil || p.n.last.alone
+	p.n.last = lastTable{endedAt: s.now, alone: alone || (mayHaveBeenAlone && !p.n.disk.tableWorks())}
 }
 
 // checkDowntime is called when a process first serves in a term that began with its restored table. Each lease that its
