@@ -183,6 +183,7 @@ func (s *Sim) noteSplit(p *process) {
 			s.splitNodes |= 1<<p.n.id | 1<<q.n.id
 		}
 		if p.log.Term().Less(r.epoch) {
+			r.outranksLater = true
 			s.splitNodes |= 1<<len(s.nodes) - 1 // any node may have a table that seems to be later (sync-mode.md 5)
 		}
 	}

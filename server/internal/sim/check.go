@@ -80,7 +80,9 @@ type term struct {
 	answered []answeredAt
 	spent    map[string]Time // nonces
 	healedAt []Time          // as when it began
-	merged   bool            // another active node has merged its table, from its node or from a standby (priority-failover.md 7)
+	// outranksLater: a later term has a lower epoch, so its gap doesn't reach this one (sync-mode.md 5).
+	outranksLater bool
+	merged        bool // another active node has merged its table, from its node or from a standby (priority-failover.md 7)
 }
 
 type answeredAt struct {

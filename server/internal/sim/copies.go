@@ -225,6 +225,9 @@ func (s *Sim) checkDrop(p *process, f *fate, dropped copyOf) {
 // that table be merged (sync-mode.md 5).
 func (s *Sim) onlyCopy(p *process, f *fate) bool {
 	d := &f.debt
+	if d.cause != "" && s.termAt(p.restored.at).outranksLater {
+		return false
+	}
 	return d.until > s.now && f.honours(p.copies.held) && !f.honours(p.grants()) && d.cause != splitBrain && d.cause != notUpgraded
 }
 
