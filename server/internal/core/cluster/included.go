@@ -65,6 +65,6 @@ func (m *Member) noteMerged(g *merging) {
 	if !p.usable() || p.state.Role == contract.Active {
 		return // it may go on granting
 	}
-	p.merged = p.state.Diverged
+	p.merged = p.state.Diverged && m.resumedAt <= g.since // during a pause, the peer may have served again
 	m.included.add(g.covers)
 }
