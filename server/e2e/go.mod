@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20270105111818-ce8c3e0019d8 // indirect
+require github.com/stile-lock/stile/client v0.0.0-20270105142620-65dc8856a6ad // indirect
