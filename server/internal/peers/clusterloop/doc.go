@@ -1,7 +1,7 @@
 // Package clusterloop runs a node's member of package cluster or quorum, and gives it links, a disk and clocks.
 //
-// One goroutine, the loop, calls the member; all others post to it, except that the writer of the stored table takes a
-// turn in its place when it can. The loop also sends the heartbeats, and takes
+// One goroutine, the loop, calls the member; all others post to it, except that the readers of the links and the writer of
+// the stored table take a turn in its place when it is idle. The loop also sends the heartbeats, and takes
 // the lock of every shard when the role changes: so a node whose loop or lock table hangs loses its role.
 //
 //   - start.go: the settings, and how the parts are joined

@@ -120,6 +120,10 @@ func (l *Loop) nextFrame(id uint8, buf []byte) ([]byte, bool) {
 // linkEvent takes events from the goroutines of the links.
 func (l *Loop) linkEvent(e transport.Event) {
 	id := e.Peer
+	isPayload := e.Kind == transport.Data || e.Kind == transport.Message
+	if isPayload && l.tryPass(func(now time.Duration) { l.member.Receive(now, id, e.Payload) }) {
+		return
+	}
 	switch e.Kind {
 	case transport.Data:
 		l.postFrame(id, e.Payload)
@@ -142,6 +146,7 @@ func (l *Loop) postFrame(id uint8, payload []byte) {
 		l.member.Receive(now, id, *frame)
 		frameBuffers.Put(frame)
 	}
+	l.queued.Add(1)
 	select {
 	case l.frames <- receive:
 	case <-l.quit:

@@ -45,7 +45,8 @@ type Loop struct {
 	frames    chan func(now time.Duration) // of the stream; posts come first
 	wake      chan struct{}                // the member is to be called soon
 	stored    chan struct{}                // the table's files have made progress
-	turn sync.Mutex // held during each pass, and for good once the loop has ended
+	turn      sync.Mutex                   // held during each pass
+	queued    atomic.Int32                 // posts and frames that have not been passed yet
 	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
 
 	failed   chan error
@@ -65,7 +66,7 @@ type Loop struct {
 	kickedAt replication.Position // see tick
 }
 
-// run is the goroutine that calls the member. Only noteStored takes a turn in its place.
+// run is the goroutine that calls the member. Others can take a turn in its place with tryPass.
 func (l *Loop) run() {
 	defer close(l.ended)
 	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
@@ -75,18 +76,16 @@ func (l *Loop) run() {
 	for {
 		select {
 		case <-l.quit:
-			l.turn.Lock()
-			l.tokens.endWatch()
-			l.links.lastHello = l.member.Hello()
+			l.end()
 			return
 		case f := <-l.posts:
-			l.pass(f)
+			l.passQueued(f)
 		case f := <-l.frames:
 			// Heartbeats wait for one frame of the stream, never for several.
 			for len(l.posts) > 0 {
-				l.pass(<-l.posts)
+				l.passQueued(<-l.posts)
 			}
-			l.pass(f)
+			l.passQueued(f)
 		case <-l.stored:
 			l.pass(stored)
 		case <-l.wake:
@@ -99,6 +98,15 @@ func (l *Loop) run() {
 	}
 }
 
+// end leaves a call queued for good, so that nobody takes a turn any more.
+func (l *Loop) end() {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.queued.Add(1)
+	l.tokens.endWatch()
+	l.links.lastHello = l.member.Hello()
+}
+
 // pass calls f with the time, and tells the node what has changed. After a pause, no connection of a client is read
 // before the member has noticed the pause. Not every f makes it look at the clock, so the node gets the time of its
 // last look.
@@ -106,6 +114,26 @@ func (l *Loop) pass(f func(time.Duration)) {
 	l.turn.Lock()
 	defer l.turn.Unlock()
 	l.passInTurn(f)
+}
+
+// passQueued is pass for what was posted.
+func (l *Loop) passQueued(f func(time.Duration)) {
+	l.pass(f)
+	l.queued.Add(-1)
+}
+
+// tryPass is pass on another goroutine, because waking the loop takes longer than most calls. It reports false, and does
+// nothing, if the loop is busy, has ended, or has calls that must come first.
+func (l *Loop) tryPass(f func(time.Duration)) bool {
+	if !l.turn.TryLock() {
+		return false
+	}
+	defer l.turn.Unlock()
+	if l.queued.Load() > 0 {
+		return false
+	}
+	l.passInTurn(f)
+	return true
 }
 
 func (l *Loop) passInTurn(f func(time.Duration)) {
@@ -136,6 +164,7 @@ func (l *Loop) passOnRole() {
 
 // post has the loop call f, unless the loop ends first.
 func (l *Loop) post(f func(now time.Duration)) {
+	l.queued.Add(1)
 	select {
 	case l.posts <- f:
 	case <-l.quit:

@@ -44,6 +44,12 @@ func (l *Loop) Responds() error {
 	defer late.Stop()
 	answered := make(chan struct{})
 	posts := l.posts
+	l.queued.Add(1)
+	defer func() {
+		if posts != nil {
+			l.queued.Add(-1) // nothing was posted
+		}
+	}()
 	for {
 		select {
 		case posts <- func(time.Duration) { close(answered) }:

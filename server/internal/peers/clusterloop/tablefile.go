@@ -35,12 +35,9 @@ func (l *Loop) startTableWriter() {
 	}
 }
 
-// noteStored tells the member of the state of the table's files. Answers wait for that, and waking the loop would take
-// longer than the call. So the loop does it only if it is busy anyway.
+// noteStored tells the member of the state of the table's files. It does not wait for the loop.
 func (l *Loop) noteStored() {
-	if l.turn.TryLock() {
-		l.passInTurn(l.passOnStored)
-		l.turn.Unlock()
+	if l.tryPass(l.passOnStored) {
 		return
 	}
 	select {
