@@ -2,6 +2,7 @@ package tablefile
 
 import (
 	"log/slog"
+	"runtime"
 	"sync"
 	"time"
 
@@ -72,6 +73,7 @@ func isClosed(c <-chan struct{}) bool {
 
 // step writes a batch, and flushes if that is due. It reports whether more may be due.
 func (w *Writer) step(progressed func()) (more bool) {
+	runtime.Gosched() // so that the batch has the requests that have arrived already
 	w.mu.Lock()
 	before := w.State(0)
 	more = w.Write()
