@@ -297,8 +297,11 @@ func (p *process) mustWait(h *heldAnswer) bool {
 	if p.stores && h.a.kind == protocol.OpRelease {
 		upTo = max(upTo, p.written)
 	}
-	return h.pos > upTo || p.mode == contract.Freeze && p.quorum == nil ||
-		slices.ContainsFunc(p.held, func(o heldAnswer) bool { return o.r.session == h.r.session })
+	isInTheWay := func(o heldAnswer) bool {
+		isPassed := p.stores && h.a.kind == protocol.OpRelease && o.first && o.a.token != h.a.token // as in node/overtake.go
+		return o.r.session == h.r.session && !isPassed
+	}
+	return h.pos > upTo || p.mode == contract.Freeze && p.quorum == nil || slices.ContainsFunc(p.held, isInTheWay)
 }
 
 // reply answers a request, or keeps the answer until it may go out.

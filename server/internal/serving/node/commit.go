@@ -13,7 +13,7 @@ import (
 
 // In sync mode an answer that tells of a change leaves when the disk and the standbys have that
 // change. The answers of a connection stay in one buffer and in order: later ones leave
-// after it.
+// after it. overtake.go has the one exception.
 
 // commits knows which changes the other nodes have, and who waits for them.
 type commits struct {
@@ -142,19 +142,21 @@ func (o *outbound) committed() int {
 		n.commits.hurry() // only now, so that one flush has all requests that were read together
 	}
 	for {
+		o.placeCommitted()
 		at := 0
 		for at < len(o.uncommitted) && n.commits.has(o.uncommitted[at]) {
 			at++
 		}
 		o.uncommitted = o.uncommitted[:copy(o.uncommitted, o.uncommitted[at:])]
 		switch {
+		case o.waitsForCommit() && !o.awaiting:
+			n.commits.await(o.c)
+			// Look again: Committed may have been called before the connection was listed.
 		case len(o.uncommitted) == 0:
 			return len(o.buf)
-		case o.awaiting:
+		default:
 			return o.uncommitted[0].start
 		}
-		n.commits.await(o.c)
-		// Look again: Committed may have been called before the connection was listed.
 	}
 }
 
@@ -162,8 +164,11 @@ func (o *outbound) committed() int {
 func (o *outbound) awaitsCommit() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.uncommitted) > 0
+	return o.waitsForCommit()
 }
+
+// waitsForCommit is awaitsCommit with o.mu held.
+func (o *outbound) waitsForCommit() bool { return len(o.uncommitted) > 0 || len(o.unplaced.grants) > 0 }
 
 // putBack returns the part of the answers before end, and puts the rest back into the
 // buffer. Called with o.mu held.
@@ -210,6 +215,7 @@ func (t Table) Abandon() {
 	t.n.slots.each(func(c *conn) {
 		o := &c.out
 		o.mu.Lock()
+		o.placeAll()
 		waits := slices.ContainsFunc(o.uncommitted, waiting)
 		if waits {
 			o.discard()

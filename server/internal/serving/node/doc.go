@@ -28,6 +28,7 @@
 //   - shard.go: the shards of the lock table: their locks, timers and effects
 //   - outbound.go: writing answers, and undoing grants that were not sent
 //   - commit.go, quorum.go: answers that wait for other nodes
+//   - overtake.go: answers to releases that pass waiting grants
 //   - wait.go: how a reader waits, also after a pause of the process
 //   - memory.go: refusing locks when memory is short
 //   - version.go: the cluster versions that the settings allow

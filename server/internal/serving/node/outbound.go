@@ -38,6 +38,7 @@ type outbound struct {
 
 	// In sync mode, see commit.go.
 	uncommitted []uncommitted
+	unplaced    unplaced
 	needsFlush  bool // for one of them, and the disk was not told yet
 	awaiting    bool // the connection is in commits.awaiting
 }
@@ -57,14 +58,25 @@ const maxSpare = 64 << 10
 
 // open locks the buffer and returns it to append one whole line to; close takes it back
 // and unlocks it. In sync mode the line leaves when the disk and the standbys have the log up to pos.
-func (o *outbound) open(pos uint64) []byte { return o.openFor(pos, false) }
-
-// openFor is open for a line that may be the answer to a release.
-func (o *outbound) openFor(pos uint64, release bool) []byte {
+func (o *outbound) open(pos uint64) []byte {
 	o.mu.Lock()
-	if pos > 0 && o.c.n.sync {
-		o.awaitCommit(pos, release && o.c.n.commits.flush != nil)
+	if o.c.n.sync {
+		o.placeAll()
+		o.awaitCommit(pos, false)
 	}
+	return o.buf
+}
+
+// openForRelease is open for the answer to the release of a token, which needs no flush of a stored table.
+func (o *outbound) openForRelease(pos, token uint64) []byte {
+	if o.c.n.commits.flush == nil {
+		return o.open(pos)
+	}
+	o.mu.Lock()
+	if !o.overtake(token) {
+		o.placeAll()
+	}
+	o.awaitCommit(pos, true)
 	return o.buf
 }
 
@@ -117,19 +129,22 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 	o.c.pending.Add(-1)
 	switch e.Kind {
 	case locktable.Granted:
-		lease := e.Lease
-		if late := time.Duration(o.c.lastRead.Load()) - time.Duration(at); late > 0 {
-			lease = max(0, lease-late).Truncate(time.Millisecond)
+		// The client may have died since it sent the request, unless its own reader is
+		// handling that right now.
+		waited := sh.toFlush != &o.c.toFlush || o.c.delayed
+		grant := pendingGrant{token: e.Token, place: e.Place, freed: e.Freed, waited: waited}
+		read := locktable.Time(o.c.lastRead.Load())
+		lease := leaseAt(read, e.Lease, at)
+		if !e.Repeat && o.postpone(e.Key, unplacedGrant{pendingGrant: grant, pos: sh.pos, lease: lease, at: max(at, read)}, sh.toFlush) {
+			return true
 		}
 		buf := o.open(sh.pos)
-		start := len(buf)
+		grant.start = len(buf)
 		o.granted = true
 		buf = protocol.AppendGrant(buf, e.Key, e.Token, lease)
 		if !e.Repeat && !o.closed {
-			// The client may have died since it sent the request, unless its own reader is
-			// handling that right now.
-			waited := sh.toFlush != &o.c.toFlush || o.c.delayed
-			o.grants = append(o.grants, pendingGrant{start, len(buf), e.Token, e.Place, e.Freed, waited})
+			grant.end = len(buf)
+			o.grants = append(o.grants, grant)
 		}
 		return o.close(buf, sh.toFlush)
 	case locktable.TimedOut:
@@ -175,12 +190,12 @@ func (o *outbound) flush(t *toFlush) {
 func (o *outbound) take() (buf []byte, grants []pendingGrant, ok bool) {
 	defer o.mu.Unlock()
 	end := len(o.buf)
-	if len(o.uncommitted) > 0 {
+	if o.waitsForCommit() {
 		end = o.committed()
 	}
 	if end == 0 {
 		o.writing = false
-		if len(o.buf) == 0 && o.drained != nil {
+		if o.isEmpty() && o.drained != nil {
 			close(o.drained)
 			o.drained = nil
 		}
@@ -195,6 +210,9 @@ func (o *outbound) take() (buf []byte, grants []pendingGrant, ok bool) {
 	}
 	return buf, grants, true
 }
+
+// isEmpty is called with o.mu held.
+func (o *outbound) isEmpty() bool { return len(o.buf) == 0 && len(o.unplaced.grants) == 0 }
 
 // written measures how long it took to grant keys to the next waiters, now that the
 // kernel has the answers.
@@ -250,6 +268,7 @@ func (o *outbound) writeOut(buf []byte, grants []pendingGrant, written int, err 
 // did not take.
 func (o *outbound) fail(buf []byte, grants []pendingGrant, written int, err error) {
 	o.mu.Lock()
+	o.placeAll()
 	rest, restGrants := o.buf, o.grants
 	o.discard()
 	o.take() // nothing is left, so this ends the writing
@@ -270,6 +289,7 @@ func (o *outbound) discard() {
 	o.buf = nil
 	o.grants = nil
 	o.uncommitted = nil
+	o.unplaced = unplaced{}
 }
 
 // skipDead undoes the grants in buf, and takes them out of it, if the client has closed
@@ -316,6 +336,7 @@ func keyOfGrant(line []byte) []byte {
 func (o *outbound) stop(t *toFlush) {
 	o.mu.Lock()
 	o.closed = true
+	o.placeAll()
 	grants := o.grants
 	lines := o.buf
 	if len(grants) > 0 {
@@ -337,7 +358,7 @@ func (o *outbound) drain() { o.drainWithin(o.c.n.lingerTime()) }
 func (o *outbound) drainWithin(moment time.Duration) {
 	o.flush(&o.c.toFlush)
 	o.mu.Lock()
-	if !o.writing && len(o.buf) == 0 {
+	if !o.writing && o.isEmpty() {
 		o.mu.Unlock()
 		return
 	}

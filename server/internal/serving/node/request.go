@@ -116,7 +116,12 @@ func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 	if sh.pos == before && tellsOfTable(code) {
 		sh.barrier()
 	}
-	buf := c.out.openFor(sh.answerPos(code), r.Op == protocol.OpRelease && code == 0)
+	var buf []byte
+	if r.Op == protocol.OpRelease && code == 0 {
+		buf = c.out.openForRelease(sh.pos, r.Token)
+	} else {
+		buf = c.out.open(sh.answerPos(code))
+	}
 	switch {
 	case code != 0:
 		sh.refused(c, r.Op, r.Key, code)
