@@ -151,6 +151,7 @@ func (c *composer) addRows() (complete bool) {
 // endSnapshot makes the batch the last one of the snapshot.
 func (c *composer) endSnapshot() {
 	c.flags |= ends
-	c.rows, c.whole, c.hadTable = nil, true, true
+	c.rows, c.portion = nil, nil
+	c.whole, c.hadTable = true, true
 	c.sizes.endSnapshot()
 }
