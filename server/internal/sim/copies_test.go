@@ -64,8 +64,16 @@ func TestEmptyFirstNode(t *testing.T) {
 }
 
 // Only node 2 is in sync, and its link to the next node is too slow for the table.
-func TestSlowDonorTakesOver(t *testing.T) {
-	w := startCluster(t, 1, 3, inSync, func(p *plan) { p.slowBandwidth, p.chunk = 10<<10, 1024 })
+func TestSlowDonorTakesOver(t *testing.T) { withAndWithoutDisks(t, slowDonorTakesOver) }
+
+// withAndWithoutDisks runs a test in sync mode. Nodes that store their tables have further rules, which hide a fault in the others.
+func withAndWithoutDisks(t *testing.T, test func(t *testing.T, mode func(*plan))) {
+	t.Run("with disks", func(t *testing.T) { test(t, inSync) })
+	t.Run("without", func(t *testing.T) { test(t, func(p *plan) { p.sync, p.mixed, p.oldSync = true, true, true }) })
+}
+
+func slowDonorTakesOver(t *testing.T, mode func(*plan)) {
+	w := startCluster(t, 1, 3, mode, func(p *plan) { p.slowBandwidth, p.chunk = 10<<10, 1024 })
 	w.split(0, 1)
 	w.run(3 * time.Second)
 	var keys []string
@@ -81,8 +89,10 @@ func TestSlowDonorTakesOver(t *testing.T) {
 }
 
 // Node 2 has the table of a merge's loser, whose term is the latest. Node 1 is in sync when the winner dies.
-func TestStandbyOfTheLoser(t *testing.T) {
-	w := startCluster(t, 1, 3, inSync)
+func TestStandbyOfTheLoser(t *testing.T) { withAndWithoutDisks(t, standbyOfTheLoser) }
+
+func standbyOfTheLoser(t *testing.T, mode func(*plan)) {
+	w := startCluster(t, 1, 3, mode)
 	released := w.nodes[0].hold("released")
 	w.nodes[0].proc.pause(2 * time.Second)
 	w.run(2*time.Second - moment)
