@@ -358,6 +358,19 @@ func TestRestartBesideADeadPeer(t *testing.T) {
 	}
 }
 
+// The first node is the last to reach the third one. It waits for a moment, and must not lose its turn by that.
+func TestFirstNodeKeepsItsTurnWhileLinksComeUp(t *testing.T) {
+	w := newWorld(t, 1, 3, inSync)
+	w.split(0, 2)
+	w.startAll()
+	w.run(heartbeat)
+	w.heal(0, 2)
+	w.run(3 * time.Second)
+	if got := w.counts["this node is active"]; got != 1 || !w.nodes[0].proc.active() {
+		t.Errorf("nodes became active %d times", got)
+	}
+}
+
 // A start that ends before the node is active neither uses up the time in which it may come back, nor renews it.
 func TestSecondRestartBesideADeadPeer(t *testing.T) {
 	for downFor, wait := range map[Time]Time{peerWait / 4: 0, peerWait / 2: peerWait} {

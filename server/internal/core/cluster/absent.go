@@ -63,6 +63,13 @@ func (m *Member) absentPeer() *peer {
 	return nil
 }
 
+// passesOver reports whether the peer counts as one that won't become active, because it waits. If this node misses no
+// peer, the other one's links are about to come up too, and it keeps its priority.
+func (m *Member) passesOver(p *peer) bool {
+	isMissing := func(other *peer) bool { return m.isListed(other) && !m.isPresent(other) && !m.isNotStartedYet(other) }
+	return p.standing.Waits && slices.ContainsFunc(m.peers, isMissing)
+}
+
 // awaitedUntil is when each default lease has ended that only the peer knows of.
 func (m *Member) awaitedUntil(p *peer) Time {
 	return max(m.waitsFrom, m.election.lastActive, p.usableAt) + m.longestWait()

@@ -323,7 +323,7 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.cannotPersist())
 	for _, p := range m.peers {
 		if p.usable() {
-			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping && !p.standing.Waits)
+			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping && !m.passesOver(p))
 		}
 	}
 	if !found {
