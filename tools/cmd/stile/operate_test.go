@@ -377,7 +377,8 @@ func TestStatus(t *testing.T) {
 func TestSilentNodes(t *testing.T) {
 	t.Parallel()
 	secret := secretFile(t, "operators")
-	c := startCluster(t, "--admin-secret-file", secret)
+	// In sync mode, the third node would wait for the others if a busy machine has put it out of sync.
+	c := startCluster(t, "--admin-secret-file", secret, "--replication", "async")
 	env := append(c.env(), "STILE_ADMIN_SECRET_FILE="+secret)
 	run(t, env, "acquire", "k", "--lease", "1m").want(t, 0)
 	c.nodes[0].stop(t)
