@@ -207,8 +207,8 @@ var patches = map[mutant]patch{
 	}},
 	hastyComeback: {"sync", []edit{
 		{"core/cluster/absent.go",
-			`m.isListed(p) && !hasTable {`,
-			`m.isListed(p) && !hasTable && !mutated {`},
+			`return missing == 0`,
+			`return missing == 0 || mutated`},
 	}},
 	restoredLeasesRun: {"sync", []edit{
 		{"core/cluster/restore.go",

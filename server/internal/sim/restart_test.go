@@ -516,3 +516,10 @@ func TestUpgradeFromNodesThatStoreNothing(t *testing.T) {
 		}
 	}
 }
+
+// In this run, the peer that has taken over is removed from the list before the former active node comes back.
+func TestRestartAfterTheSuccessorWasRemoved(t *testing.T) {
+	if r := Run(Options{Seed: 302118, Mode: "sync"}); r.Failure != "" {
+		t.Error(r.Failure)
+	}
+}

@@ -25,17 +25,17 @@ func (m *Member) cameBackInTime() bool {
 	if m.now >= c.until || m.election.lastActive > m.startedAt {
 		return false
 	}
+	missing := c.awaited // also a peer that was removed from the list since, because it may have taken over before that
 	for _, p := range m.peers {
 		at := p.state.Position
 		if p.usable() && (c.term.Less(at.Term) || p.state.Diverged) {
 			return false
 		}
-		hasTable := m.isPresent(p) && at != (replication.Position{})
-		if c.awaited&bit(p.id) != 0 && m.isListed(p) && !hasTable {
-			return false
+		if m.isPresent(p) && at != (replication.Position{}) {
+			missing &^= bit(p.id)
 		}
 	}
-	return true
+	return missing == 0
 }
 
 // mayComeBackAgain reports whether the note from before the restart is still true, so that it serves another restart too.
