@@ -74,7 +74,8 @@ type Config struct {
 	HTTPTrustedProxies []string `name:"http-trusted-proxies" placeholder:"IP[/BITS]" help:"Proxies in front of the HTTP API whose X-Forwarded-For header the node trusts. The node uses the address in that header for limits, client names and logs. Default: none."`
 
 	SecretFile string `placeholder:"FILE" help:"File with the secret that clients must send. To rotate the secret, put a second secret on a second line; the node accepts both."`
-	Insecure   bool   `help:"Allow the node to listen on addresses other than loopback without a secret or certificate. Anyone who reaches the port can then acquire and release locks, and join the cluster."`
+	Plaintext  bool   `help:"Allow the node to take secrets without TLS on addresses other than loopback. Anyone who can read the network's traffic then learns the secrets."`
+	Insecure   bool   `help:"Allow the node to listen on addresses other than loopback without a secret or certificate. Anyone who reaches the port can then acquire and release locks, and join the cluster. It includes --plaintext."`
 
 	AccountsFile  string   `placeholder:"FILE" help:"YAML file that defines accounts, each with its own secret or certificate, key prefixes and quotas. The secret in --secret-file keeps all permissions."`
 	AuditLog      string   `placeholder:"FILE" help:"File to which the node appends a line of JSON whenever a lock ends or a request is refused, or off for no audit log. Default: off."`

@@ -148,6 +148,7 @@ var settings = map[string][3]struct {
 	"hello-timeout":               {{"1m", time.Minute}, {"2m", 2 * time.Minute}, {"8760h", 8760 * time.Hour}},
 	"max-wrong-secrets":           {{"0", 0}, {"5", 5}, {"1073741824", 1 << 30}},
 	"insecure":                    {{"true", true}, {"false", false}, {"true", true}},
+	"plaintext":                   {{"true", true}, {"false", false}, {"true", true}},
 	"proxy-protocol":              {{"true", true}, {"false", false}, {"true", true}},
 	"http-trusted-proxies":        {{"10.0.0.7", []string{"10.0.0.7"}}, {"::1,10.0.0.0/8", []string{"::1", "10.0.0.0/8"}}, {"fd00::/8", []string{"fd00::/8"}}},
 	"log-level":                   {{"debug", "debug"}, {"warn", "warn"}, {"error", "error"}},

@@ -16,7 +16,7 @@ import (
 var ofClients = []string{"STILE_ADDRS", "STILE_ADMIN_ADDRS", "STILE_KEY", "STILE_TOKEN", "STILE_TOKENS", "STILE_NAME", "STILE_RETRY_FOR", "STILE_TLS"}
 
 // sharedWithClients are variables of nodes that clients use too.
-var sharedWithClients = []string{"STILE_SECRET_FILE", "STILE_ADMIN_SECRET_FILE", "STILE_TLS_CERT", "STILE_TLS_KEY", "STILE_TLS_CA"}
+var sharedWithClients = []string{"STILE_SECRET_FILE", "STILE_ADMIN_SECRET_FILE", "STILE_TLS_CERT", "STILE_TLS_KEY", "STILE_TLS_CA", "STILE_PLAINTEXT"}
 
 // ofKubernetes matches the variables that Kubernetes sets in each pod for a Service whose name
 // is stile or stiled, or begins with one of these words.
