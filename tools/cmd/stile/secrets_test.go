@@ -37,7 +37,7 @@ func TestQuotasAndOldSecrets(t *testing.T) {
 		ask("H 1 " + name + " " + secret)
 		return ask
 	}
-	change := func(secrets, shows string) {
+	change := func(secrets string, listed int) {
 		t.Helper()
 		err := os.WriteFile(billing, []byte(secrets), 0o600)
 		if err != nil {
@@ -46,7 +46,7 @@ func TestQuotasAndOldSecrets(t *testing.T) {
 		for _, n := range c.nodes {
 			signalTo(t, n.cmd.Process.Pid, syscall.SIGHUP)
 		}
-		within(t, 30*time.Second, "the nodes reload", func() bool { return strings.Count(run(t, c.env(), "old-secrets").stdout, shows) == 3 })
+		within(t, 30*time.Second, "the nodes reload", func() bool { return strings.Count(run(t, c.env(), "old-secrets").stdout, "second line") == listed })
 	}
 	holder, other := connect(c.nodes[0], "holder", "billing-one"), connect(c.nodes[0], "other", "search-one")
 	onStandby := connect(c.nodes[1], "idle", "billing-one")
@@ -60,11 +60,10 @@ func TestQuotasAndOldSecrets(t *testing.T) {
 	run(t, as(admin), "accounts", "--json").want(t, 0, `"max_held": 5`, `"name": "search"`)
 	run(t, as(admin), "old-secrets").want(t, 0, "No connection uses an old secret of an account.", "client secret are not checked")
 
-	change("billing-two\nbilling-one\n", "second line")
+	change("billing-two\nbilling-one\n", 3)
 	current := connect(c.nodes[0], "current", "billing-two")
 	run(t, as(search), "old-secrets").want(t, 0, "No connection")
 	run(t, c.nodes[0].env(), "old-secrets").want(t, 1, "holder", c.nodes[1].addr+" was not asked")
-	change("billing-two\n", "removed")
 	run(t, as(billing), "old-secrets", "billing", "--close").want(t, 125, "admin secret")
 	run(t, as(admin), "old-secrets", "--close").want(t, 125, "needs an account")
 	run(t, as(admin), "old-secrets", "biling", "--close").want(t, 125, "no account with that name")
@@ -76,6 +75,12 @@ func TestQuotasAndOldSecrets(t *testing.T) {
 	run(t, as(admin), "old-secrets", "billing", "--close").want(t, 0, "No connection")
 	if got := holder("P 1") + onStandby("P 2") + current("P 3") + other("P 4"); got != "P 3\nP 4\n" {
 		t.Errorf("the connections that are open answer %q", got)
+	}
+	missed := connect(c.nodes[0], "missed", "billing-one")
+	run(t, as(admin), "old-secrets").want(t, 0, "missed")
+	change("billing-two\n", 0)
+	if got := missed("P 5") + current("P 6"); got != "P 6\n" {
+		t.Errorf("after the removal, the connections that are open answer %q", got)
 	}
 	run(t, as(billing), "keys").want(t, 0, "b/k")
 	c.nodes[2].kill()

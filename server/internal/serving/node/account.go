@@ -60,25 +60,7 @@ func (n *Node) enforceAccounts() {
 		sh.unlock()
 		t.flush()
 	}
-	n.slots.each(func(c *conn) {
-		if c.authorized.Load() && c.outdated() {
-			c.shut()
-		}
-	})
-}
-
-// outdated reports whether the connection's account was removed, or its secret or certificate now
-// stands for another one. A secret that was merely replaced keeps its connections.
-func (c *conn) outdated() bool {
-	a := c.account.Load()
-	if a != nil && a.Rules() == nil {
-		return true
-	}
-	if secret := c.secret.Load(); secret != nil && len(*secret) > 0 {
-		named := c.n.cfg.Accounts.BySecret(*secret)
-		return named != nil && named != a
-	}
-	return c.n.cfg.Accounts.ByCertificate(c.certificate()) != a
+	n.CloseRevoked()
 }
 
 // maxOwners is how many owners of replicated grants are kept for their next grants.

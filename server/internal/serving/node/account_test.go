@@ -204,7 +204,7 @@ func TestLosingARight(t *testing.T) {
 func TestASecretMovesToAnAccount(t *testing.T) {
 	withAccounts(t, "a: {secret-file: a, keys: a/}\nb: {secret-file: b, keys: b/}", func(n *Node, as func(string) *talk) {
 		root, a, b := as("root"), as("a"), as("b")
-		setAccounts(t, n.accounts, "a: {secret-file: root, keys: a/}\nb: {secret-file: a, keys: b/}")
+		setAccounts(t, n.accounts, "a: {secret-file: root, keys: a/}\nb: {secret-file: b, keys: b/}\nc: {secret-file: a, keys: c/}")
 		if got := root.next() + " " + a.next(); got != "closed closed" {
 			t.Errorf("the connections with the old rights: %s", got)
 		}

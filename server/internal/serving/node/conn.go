@@ -39,6 +39,7 @@ type conn struct {
 	tunneled net.Conn
 
 	closing  atomic.Bool  // see shut
+	revoked  atomic.Bool  // see revoke
 	lastRead atomic.Int64 // locktable.Time
 	pending  atomic.Int32 // acquires and watches without an answer
 	// pendingAt is when the sweep for idle connections last found a pending acquire. Only
@@ -78,7 +79,11 @@ func (c *conn) serve() {
 	if graceful {
 		c.tellOfLimit()
 	}
-	if graceful && c.arrival != direct && c.closing.Load() {
+	stalled := false // answers have waited in vain
+	switch {
+	case graceful && c.revoked.Load():
+		stalled = !c.sendLastAnswers()
+	case graceful && c.arrival != direct && c.closing.Load():
 		c.closeAfterFlush()
 		c.out.drain() // its client lives, and must get the grants too
 	}
@@ -91,7 +96,9 @@ func (c *conn) serve() {
 	}
 	c.toFlush.flush()
 	if graceful {
-		c.out.drain()
+		if !stalled {
+			c.out.drain()
+		}
 		c.limits.MarkLingering()
 		if c.endTunnel(p) {
 			return

@@ -23,6 +23,7 @@
 //
 //   - request.go, hello.go, watch.go: what each op does
 //   - secrets.go, account.go, oldsecrets.go: who a client is
+//   - revoke.go: closing the connections whose secret or account was removed
 //   - lifeline.go: the connections that prove the end of a client's process
 //   - resumed.go: the name and the end of a lock that another process has resumed
 //   - shard.go: the shards of the lock table: their locks, timers and effects

@@ -15,7 +15,7 @@ type identity struct {
 	authorized atomic.Bool                      // no secret is needed, or the client has given it
 	account    atomic.Pointer[accounts.Account] // nil: it may do everything, if it is authorized
 	name       atomic.Pointer[string]           // from its hello; nil before
-	secret     atomic.Pointer[[]byte]           // of its last good hello; nil without accounts
+	secret     atomic.Pointer[[]byte]           // of its last good hello; nil if the node asks for none
 	httpCaller atomic.Pointer[netip.Addr]       // see noteCaller; nil: none
 
 	wrongSecrets int // only the reader uses it
@@ -39,11 +39,14 @@ func (c *conn) hello() bool {
 	name := string(c.req.Name)
 	c.join(account, name)
 	c.limits.SaidHello(c.n.now())
-	if c.n.cfg.Accounts != nil {
+	if c.n.needsSecret() {
 		c.secret.Store(new(bytes.Clone(c.req.Secret)))
 	}
 	c.authorized.Store(true)
 	c.name.Store(&name)
+	if c.outdated() { // a reload since checkSecret has not seen this secret
+		c.revoke()
+	}
 	node := c.n.cfg.Advertise
 	if node == "" {
 		node = withoutZone(c.nc.LocalAddr())

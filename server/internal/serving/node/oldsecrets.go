@@ -20,8 +20,8 @@ type OldSecretUse struct {
 // A nil account stands for all.
 func (n *Node) OldSecrets(of *accounts.Account, found func(OldSecretUse)) {
 	n.slots.each(func(c *conn) {
-		use, secret := c.oldSecret(of)
-		if secret != nil {
+		use, isOld := c.oldSecret(of)
+		if isOld {
 			found(use)
 		}
 	})
@@ -31,38 +31,36 @@ func (n *Node) OldSecrets(of *accounts.Account, found func(OldSecretUse)) {
 // leave the queues and their locks stay (SPEC.md 6.5).
 func (n *Node) CloseOldSecrets(of *accounts.Account, closed func(OldSecretUse)) {
 	n.slots.each(func(c *conn) {
-		use, secret := c.oldSecret(of)
-		if secret == nil {
+		use, isOld := c.oldSecret(of)
+		if !isOld {
 			return
 		}
-		// Without its secret, the connection is not listed or counted again while it lingers.
-		unchanged := c.secret.CompareAndSwap(secret, nil)
-		if unchanged {
-			c.shut()
+		wasOpen := c.revoke()
+		if wasOpen {
 			closed(use)
 		}
 	})
 }
 
-// oldSecret returns the connection's secret if that is an old one of the account, or else nil.
-func (c *conn) oldSecret(of *accounts.Account) (use OldSecretUse, secret *[]byte) {
+// oldSecret reports whether the connection has an old secret of the account, and is not being closed for that.
+func (c *conn) oldSecret(of *accounts.Account) (use OldSecretUse, isOld bool) {
 	a, secret := c.account.Load(), c.secret.Load()
 	otherAccount := of != nil && a != of
-	if a == nil || otherAccount || secret == nil {
-		return use, nil
+	if a == nil || otherAccount || secret == nil || c.revoked.Load() {
+		return use, false
 	}
 	byCertificate := len(*secret) == 0 || string(*secret) == asAccount+a.Name
 	if byCertificate {
-		return use, nil
+		return use, false
 	}
 	owner, first := c.n.cfg.Accounts.File().OwnerOf(*secret)
 	ofAnother := owner != "" && owner != a.Name // a hello or a reload is changing the connection's account
 	if first || ofAnother {
-		return use, nil
+		return use, false
 	}
 	use = OldSecretUse{
 		Account: a.Name, Client: c.clientName(), Addr: transport.Remote(c.nc), Accepted: owner != "",
 		Opened: time.Now().Add(-time.Duration(c.n.now() - c.opened)),
 	}
-	return use, secret
+	return use, true
 }

@@ -71,8 +71,8 @@ func digest(files []string) (sum [sha256.Size]byte) {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// Reload reads all secret and certificate files again. What is new is in force at once, for
-// new connections.
+// Reload reads all secret and certificate files again. What is new is in force at once. The
+// caller has to close the connections that used a removed secret.
 //
 // Reload and ReloadChanged must not be called concurrently.
 func (c *Config) Reload() []Reloaded { return c.reload(true) }

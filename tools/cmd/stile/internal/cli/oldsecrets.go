@@ -19,11 +19,11 @@ type oldSecretsCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*oldSecretsCommand) Help() string {
-	return `Lists the connections that use an old secret of their account. The first line of an account's secret file is the current secret. SECRET is "second line" for the other secret in the file, which is still accepted, and "removed" for a secret that the file no longer has. No secret is ever shown.
+	return `Lists the connections that use an old secret of their account. The first line of an account's secret file is the current secret. SECRET is "second line" for the other secret in the file, which is still accepted, and "removed" on a node of an earlier release, which keeps a connection when its secret is removed. No secret is ever shown.
 
-It knows only accounts. A connection that uses the client secret of --secret-file is never listed, even if that secret was removed.
+It knows only accounts. A connection that uses the client secret of --secret-file is never listed.
 
-A connection stays open when its secret is removed. --close ends the connection: its waiting requests leave their queues, and its locks last until their leases end. A client connects again by itself, which succeeds only with a secret that the file has.
+--close ends these connections, and frees no lock. A client connects again by itself, so a client that is then listed again lacks the new secret.
 
 Each node has its own connections, so give all nodes in --admin. Requests over HTTP appear with the address of the node that passes them on, and only for a few seconds after the last request.
 
