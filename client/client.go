@@ -64,6 +64,9 @@ func newClient(cfg config, addresses []machine.Address) *Client {
 	c := &Client{cfg: cfg, addresses: addresses, ready: make(chan struct{}, 1)}
 	c.closed, c.markClosed = context.WithCancel(context.Background())
 	planner := &transport.Planner{Credentials: c.cfg.current, LookUp: cfg.lookUp}
+	if !cfg.plaintext {
+		planner.Rule = &transport.PlaintextRule{Warn: cfg.logQueue.Warn}
+	}
 	c.cfg.noncePrefix = newNoncePrefix(cfg.freeAfterExit)
 	c.openLifelines(planner)
 	m := machine.New(machine.Settings{

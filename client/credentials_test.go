@@ -29,7 +29,7 @@ func TestCredentialsOfEachConnection(t *testing.T) {
 				return true
 			}
 		})
-		c := w.client("n0:5625", Secret("never-sent"), Credentials(func(context.Context) (string, *tls.Config, error) {
+		c := w.client("n0:5625", Plaintext(), Secret("never-sent"), Credentials(func(context.Context) (string, *tls.Config, error) {
 			secret := given.Load().(string)
 			if secret == "" {
 				return "", nil, errors.New("the file is gone")

@@ -64,6 +64,7 @@
 //
 // # Secrets and TLS
 //
+// Beyond loopback, a secret needs [TLS], or [Plaintext] on a trusted network.
 // [Secret] and [TLS] are fixed for the life of the client. [SecretFile] is read,
 // and [Credentials] is asked, at each connection: for programs that outlive a secret or a certificate.
 //

@@ -19,6 +19,7 @@ import (
 //	STILE_TLS_CA       PEM file with the authorities of the servers
 //	STILE_TLS_CERT     PEM file with this client's certificate
 //	STILE_TLS_KEY      PEM file with its key
+//	STILE_PLAINTEXT    true: see [Plaintext]
 //	STILE_NAME         see [Name]
 //	STILE_RETRY_FOR    see [RetryFor]; a duration like 30s
 //
@@ -26,7 +27,7 @@ import (
 // while the program runs.
 //
 // A variable that can't be used gives an error that wraps [ErrInvalid] and names it. That includes
-// an empty one, as a secret must not go out in clear text because a script had no value for
+// an empty one, as TLS must not be off because a script had no value for
 // STILE_TLS_CA. The likely mistake STILE_SECRET is an error too, and so are STILE_ADDR and
 // STILE_ADDRESS without STILE_ADDRS. Other STILE_ variables are ignored, with a warning to the
 // [Logger] if the name looks misspelt.
@@ -61,6 +62,7 @@ func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string,
 	if c.credentials == nil && c.tls == nil {
 		c.tlsFiles = e.tlsFiles()
 	}
+	c.plaintext = c.plaintext || e.isOn("STILE_PLAINTEXT")
 	return addrs, e.err
 }
 
@@ -92,6 +94,18 @@ func (e *environment) get(name string) string {
 	return value
 }
 
+func (e *environment) isOn(name string) bool {
+	value := e.get(name)
+	switch strings.ToLower(value) {
+	case "true", "1", "yes", "on":
+		return true
+	case "false", "0", "no", "off", "":
+	default:
+		e.check(name, fmt.Errorf("%q is neither true nor false: write true, 1, yes, on, false, 0, no or off", value))
+	}
+	return false
+}
+
 func (e *environment) apply(c *config, name string, option func(string) Option) {
 	if value := e.get(name); value != "" && c.err == nil {
 		option(value)(c)
@@ -116,14 +130,8 @@ type tlsFiles struct{ ca, cert, key string }
 // tlsFiles returns nil for no TLS.
 func (e *environment) tlsFiles() *tlsFiles {
 	f := tlsFiles{e.get("STILE_TLS_CA"), e.get("STILE_TLS_CERT"), e.get("STILE_TLS_KEY")}
-	switch on := e.get("STILE_TLS"); strings.ToLower(on) {
-	case "true", "1", "yes", "on":
-	case "false", "0", "no", "off", "":
-		if f == (tlsFiles{}) {
-			return nil
-		}
-	default:
-		e.check("STILE_TLS", fmt.Errorf("%q is neither true nor false: write true, 1, yes, on, false, 0, no or off", on))
+	if !e.isOn("STILE_TLS") && f == (tlsFiles{}) {
+		return nil
 	}
 	if _, err := f.read(); err != nil && e.err == nil {
 		e.err = fmt.Errorf("%w: %w", ErrInvalid, err)

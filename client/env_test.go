@@ -73,6 +73,8 @@ func TestBadEnvironment(t *testing.T) {
 		"STILE_RETRY_FOR=30":      "with a unit",
 		"STILE_RETRY_FOR=-1s":     "below 0",
 		"STILE_TLS=maybe":         "write true",
+		"STILE_PLAINTEXT=maybe":   "write true",
+		"STILE_PLAINTEXT=":        "without a value",
 		"STILE_TLS_CA=":           "without a value",
 		"STILE_TLS_CA=go.mod":     "no certificate",
 		"STILE_TLS_KEY=something": "set both",

@@ -47,7 +47,7 @@ var (
 	// ErrDetached is the cause of a lock's context after [Lock.Detach].
 	ErrDetached error = machine.Reason("detached")
 
-	// ErrNoConnection: no server could be reached, or none has accepted the secret.
+	// ErrNoConnection: no server could be reached, none has accepted the secret, or the secret needs [TLS] or [Plaintext].
 	// The message lists every address with its reason.
 	ErrNoConnection error = machine.Reason("no connection to any server")
 
@@ -310,7 +310,14 @@ func isUnserved(err error) bool {
 // lasting reports whether no later try can mend err.
 func lasting(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||
-		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported)
+		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported) || needsTLS(err)
+}
+
+// needsTLS reports whether the client has refused every address, because it has neither [TLS] nor [Plaintext].
+func needsTLS(err error) bool {
+	e, found := errors.AsType[*Error](err)
+	isAllowed := func(a AddrError) bool { return !errors.Is(a.Err, machine.ErrNeedsTLS) }
+	return found && len(e.Addrs) > 0 && !slices.ContainsFunc(e.Addrs, isAllowed)
 }
 
 // joined leaves an error as it is if the other is nil.

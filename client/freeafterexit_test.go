@@ -270,7 +270,7 @@ func TestLifelineOfARedirect(t *testing.T) {
 		if w.ms() != 31_000 && w.ms() != 32_000 {
 			t.Errorf("the reset at %d ms; want it when the address is dropped", w.ms())
 		}
-	}, Secret("sesame"))
+	}, Secret("sesame"), Plaintext())
 }
 
 func TestLifelineProvesNothingWhileAnUntieIsOwed(t *testing.T) {

@@ -25,7 +25,7 @@ var ownAddresses = map[string]struct {
 	dial func(ctx context.Context) error // nil if it works
 	opts []Option
 }{
-	"the secret is withheld": {nil, []Option{Secret("sesame")}},
+	"the secret is withheld": {nil, []Option{Secret("sesame"), Plaintext()}},
 	"they are not listed":    {nil, []Option{OnlyListed()}},
 	"they refuse":            {func(context.Context) error { return net.ErrClosed }, nil},
 	"they drop":              {dropped, nil},

@@ -63,7 +63,7 @@ func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
 // It goes on through outages of any length, and reports them to the [Logger]. An
 // error is the last thing that it yields: that of the context, [ErrClosed],
 // [ErrBadKey], [ErrForbidden], [errors.ErrUnsupported] from servers without the
-// profile "value", or one that a refused secret caused.
+// profile "value", or one for a secret that is refused or needs TLS.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error] {
 	key = strings.Clone(key) // the loop may begin after the call
 	return func(yield func(*Holder, error) bool) {

@@ -82,7 +82,7 @@ func TestSecretFileIsReadForEachConnection(t *testing.T) {
 	virtual(t, func(w *world) {
 		check(t, os.WriteFile(name, []byte("old\n"), 0o600))
 		s := w.server("n0:5625", obliging)
-		w.client("n0:5625,n1:5625", SecretFile(name), Name("me"))
+		w.client("n0:5625,n1:5625", SecretFile(name), Plaintext(), Name("me"))
 		check(t, os.WriteFile(name, []byte("new\nold\n"), 0o600))
 		s.cut()
 		time.Sleep(4 * time.Second)

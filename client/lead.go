@@ -36,9 +36,9 @@ const leadPauseUnserved = 3 * time.Second
 // the [Logger].
 //
 // Lead returns the context's error, or one that no later try can mend:
-// [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrForbidden], or
-// [errors.ErrUnsupported] for an option that the servers don't know. Among the
-// options, [Wait] has no effect.
+// [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrForbidden], [ErrNoConnection] for a secret
+// that needs TLS, or [errors.ErrUnsupported] for an option that the servers don't know.
+// Among the options, [Wait] has no effect.
 //
 // A leader that others have to find gives its address as [Value]; they follow it
 // with [Client.Watch].

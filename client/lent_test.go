@@ -206,7 +206,7 @@ func TestAClientOutlivesTheMemoryOfItsSettings(t *testing.T) {
 		virtual(t, func(w *world) {
 			s := w.server("n0:5625", obliging)
 			var memory lender
-			c := w.client(memory.lend("n0:5625"), Name(memory.lend("me")), secret(&memory))
+			c := w.client(memory.lend("n0:5625"), Name(memory.lend("me")), secret(&memory), Plaintext())
 			memory.overwrite()
 			time.Sleep(time.Second)
 			s.cut()
@@ -226,7 +226,7 @@ func TestTheSecretOfCredentialsIsCopied(t *testing.T) {
 		secret := memory.lend("sesame")
 		credentials := Credentials(func(context.Context) (string, *tls.Config, error) { return secret, nil, nil })
 		otherHasSecret := make(chan struct{}, 1)
-		w.client("n0:5625,n1:5625", credentials, func(c *config) {
+		w.client("n0:5625,n1:5625", credentials, Plaintext(), func(c *config) {
 			c.lookUp = func(_ context.Context, host string) ([]string, error) {
 				time.Sleep(100 * time.Millisecond)
 				if host == "n1" {

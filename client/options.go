@@ -27,6 +27,7 @@ type config struct {
 	secret           string
 	secretFile       string
 	credentials      func(ctx context.Context) (string, *tls.Config, error)
+	plaintext        bool
 	name             string
 	named            bool // by an option
 	log              *slog.Logger
@@ -58,17 +59,26 @@ type Option func(*config)
 // one that only a redirect named. Its Certificates, or GetClientCertificate
 // for ones that change, are shown to a server that asks for one.
 //
-// A nil cfg means no TLS, unlike in crypto/tls, so the [Secret] is then sent in
-// clear text. For TLS with the system's trusted CAs, pass &tls.Config{}.
+// A nil cfg means no TLS, unlike in crypto/tls. For TLS with the system's trusted
+// CAs, pass &tls.Config{}.
 func TLS(cfg *tls.Config) Option {
 	return func(c *config) { c.tls = cfg.Clone() }
+}
+
+// Plaintext lets the [Secret] cross the network without [TLS], where anybody on the way can read it. It is for a
+// trusted network, and does not turn TLS off.
+//
+// Without this option and without TLS, a client that has a secret skips each address beyond loopback, and logs that.
+// If it skips all addresses, an acquire fails at once with [ErrNoConnection].
+func Plaintext() Option {
+	return func(c *config) { c.plaintext = true }
 }
 
 var errBadSecret = fmt.Errorf("%w: a secret is 1 to 255 bytes, each above 0x20 and not 0x7F", ErrInvalid)
 
 // Secret is sent to the server with the hello: 1 to 255 bytes, each above
-// 0x20 and not 0x7F. Without TLS it goes only to addresses that were given to
-// [Dial], never to one that a redirect named.
+// 0x20 and not 0x7F. Beyond loopback it needs [TLS] or [Plaintext]. Without TLS it
+// goes only to addresses that were given to [Dial], never to one that a redirect named.
 func Secret(secret string) Option {
 	secret = strings.Clone(secret)
 	return func(c *config) {
@@ -160,7 +170,8 @@ func OnlyListed() Option {
 // Dialer replaces the way connections are made, as for a proxy. The network
 // is always "tcp"; dial must return soon after ctx has ended. TLS, if it is
 // on, runs over the connection that dial returns. dial gets names as they are,
-// so its lookups count towards the [ConnectTimeout].
+// so its lookups count towards the [ConnectTimeout]. Unless dial returns a [*tls.Conn],
+// a secret needs [TLS], [Plaintext], or an address that is loopback as it was given.
 func Dialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) Option {
 	return func(c *config) {
 		if dial != nil {

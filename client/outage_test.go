@@ -138,7 +138,7 @@ func TestSlowLookupAndSecret(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("10.0.0.1:5625", obliging)
 		var asked atomic.Int32
-		c := w.client("locks:5625", lookingUp(4*time.Second, "10.0.0.1"), Credentials(func(ctx context.Context) (string, *tls.Config, error) {
+		c := w.client("locks:5625", lookingUp(4*time.Second, "10.0.0.1"), Plaintext(), Credentials(func(ctx context.Context) (string, *tls.Config, error) {
 			asked.Add(1)
 			time.Sleep(20 * time.Second)
 			return "sesame", nil, ctx.Err()

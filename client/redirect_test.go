@@ -103,7 +103,7 @@ func TestTheErrorExplainsARedirectThatCannotBeUsed(t *testing.T) {
 					return true
 				}
 			})
-			c := w.client("n0:5625", Secret("right"))
+			c := w.client("n0:5625", Secret("right"), Plaintext())
 			_, err := c.Acquire(bg, "k")
 			wantErr(t, err, ErrNoActive, DidNotHappen)
 			want := "n0:5625: redirects to " + to + ", but the client can't use that redirect: " + why +
@@ -352,7 +352,7 @@ func TestSecretGoesToListedAddressesOnly(t *testing.T) {
 	virtual(t, func(w *world) {
 		a := w.server("n0:5625", redirecting("n9:5625"))
 		s := w.server("n9:5625", obliging)
-		c := w.client("n0:5625", Secret("open-sesame"), Name("me"))
+		c := w.client("n0:5625", Secret("open-sesame"), Plaintext(), Name("me"))
 		w.must(c, "k")
 		if got := a.seen("H")[0].text; got != "H 1 me open-sesame" {
 			t.Errorf("the listed address read %q", got)

@@ -11,6 +11,7 @@ import (
 // variables are those that [DialEnv] reads, in the order of SPEC.md 13.26.
 var variables = []string{
 	"STILE_ADDRS", "STILE_SECRET_FILE", "STILE_TLS", "STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY", "STILE_NAME", "STILE_RETRY_FOR",
+	"STILE_PLAINTEXT",
 }
 
 const (

@@ -47,6 +47,9 @@ func (a Address) IsSame(b Address) bool {
 	return a.ip == b.ip
 }
 
+// IsLocal reports whether a connection to the address stays on this machine, as one to the unspecified address does.
+func (a Address) IsLocal() bool { return a.isLoopback() || a.ip.IsUnspecified() }
+
 func (a Address) isLoopback() bool {
 	if !a.IsName() {
 		return a.ip.IsLoopback()

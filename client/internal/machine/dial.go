@@ -16,6 +16,8 @@ type Plan struct {
 	Secret  string
 	// TLS belongs to the driver.
 	TLS any
+	// Refuse is set if the user's Dialer has to bring TLS. The driver fails with its result if there is none.
+	Refuse func() error
 }
 
 // SecretFor returns the secret to send. Without TLS, anybody on the way can forge a redirect. So the secret then goes

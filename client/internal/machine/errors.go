@@ -35,6 +35,9 @@ var (
 	errNoKeep   = fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported)
 )
 
+// ErrNeedsTLS is the reason for an address that is refused (SPEC.md 13.35).
+var ErrNeedsTLS = errors.New("the secret is not sent beyond loopback without TLS: use TLS, or on a trusted network set the option plaintext (STILE_PLAINTEXT)")
+
 var errSpeaksHTTP = errors.New("reset: the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default")
 
 // Reason is an error that is nothing but its text.

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"slices"
 )
@@ -186,6 +187,12 @@ func (p *pool) dialInTurn(dials *int) {
 			return
 		}
 	}
+}
+
+// needsTLS reports whether every address is refused, because the secret would leave this machine in clear text
+// (SPEC.md 13.35). No wait cures that.
+func (p *pool) needsTLS() bool {
+	return !slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return !errors.Is(e.lastErr, ErrNeedsTLS) })
 }
 
 // refusesSecret reports whether every server has refused the client's secret. Showing it again soon would

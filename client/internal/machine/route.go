@@ -232,7 +232,7 @@ func (a *acquire) endRound() {
 		hasOwnLimit := a.Redials && a.Wait < 0 && m.now < a.began+a.SearchFor
 		// Behind one address, a call that has waited may lose several connections in a row.
 		redials := m.settings.RetriesUnreachable || hasOwnLimit || (s.hasWaited && found.wasReached)
-		retries := found.isConnected || (redials && !found.isDialling && !m.pool.refusesSecret())
+		retries := found.isConnected || (redials && !found.isDialling && !m.pool.refusesSecret() && !m.pool.needsTLS())
 		hasTime := hasOwnLimit || m.now+pause-s.unservedSince <= m.settings.RetryFor
 		switch {
 		case retries && hasTime:

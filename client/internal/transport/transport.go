@@ -24,6 +24,8 @@ type Planner struct {
 	Credentials func(ctx context.Context) (secret string, cfg *tls.Config, err error)
 	// LookUp is nil if the dial takes names.
 	LookUp func(ctx context.Context, host string) ([]string, error)
+	// Rule is nil if the secret may cross a network in clear text.
+	Rule *PlaintextRule
 
 	mu     sync.Mutex
 	asking *credentials // nil unless an attempt is asking
@@ -60,7 +62,16 @@ func (p *Planner) Plan(ctx context.Context, address machine.Address, isListed bo
 		}
 		plan.TLS = cfg
 	}
-	return plan, nil
+	isExposed := plan.TLS == nil && plan.SecretFor(isListed, false) != ""
+	switch {
+	case !isExposed || p.Rule == nil:
+	case p.LookUp != nil:
+		plan.Targets, err = p.Rule.allowed(address, targets)
+	case !address.IsLocal():
+		// Only the connection tells whether the user's Dialer brings TLS.
+		plan.Refuse = func() error { return p.Rule.refuse(address) }
+	}
+	return plan, err
 }
 
 func (p *Planner) ask(ctx context.Context) *credentials {
@@ -109,8 +120,15 @@ func (p *Planner) targets(ctx context.Context, address machine.Address) ([]strin
 // Dial connects to one target of a plan, with the handshake of TLS if the plan has that.
 func Dial(ctx context.Context, dial DialFunc, plan *machine.Plan, target string) (net.Conn, error) {
 	nc, err := dial(ctx, "tcp", target)
-	if err != nil || plan.TLS == nil {
-		return nc, err
+	if err != nil {
+		return nil, err
+	}
+	if plan.Refuse != nil && !IsSecure(nc) {
+		Reset(nc)
+		return nil, plan.Refuse()
+	}
+	if plan.TLS == nil {
+		return nc, nil
 	}
 	secure := tls.Client(nc, plan.TLS.(*tls.Config))
 	err = secure.HandshakeContext(ctx)

@@ -291,7 +291,7 @@ const (
 func (s *scenario) work(patience time.Duration) error {
 	var opts []client.Option
 	if s.t.Secret != "" {
-		opts = append(opts, client.Secret(s.t.Secret))
+		opts = append(opts, client.Secret(s.t.Secret), client.Plaintext()) // the suite speaks no TLS
 	}
 	l := &load{Load: &rig.Load{
 		Addrs: s.c.Addrs(), Workers: loadWorkers, Keys: loadKeys, Prefix: s.w.Key("load/"),

@@ -23,6 +23,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
@@ -30,11 +31,11 @@ import (
 type Client struct {
 	// Addrs are host:port, or http:// or https:// URLs. A plain host:port means
 	// HTTPS if TLS is set and the host is not a loopback address, as on the nodes.
-	// The secret is sent over plain HTTP to another machine only if the address
-	// begins with http://.
 	Addrs  []string
 	Secret string      // "": none
 	TLS    *tls.Config // nil: HTTPS only for https:// URLs, with the system's authorities
+	// Plaintext lets the secret leave this machine over plain HTTP.
+	Plaintext bool
 	// Timeout of a request; 0 means 3 s. The kernel accepts connections for a
 	// stopped process, which then never responds. A break gets three times as long,
 	// as it may wait for standbys, and a page of keys ten times, as the node may have
@@ -43,8 +44,8 @@ type Client struct {
 	// Forward asks a standby to pass Keys, Top, Break and HandOff on to the active node.
 	Forward bool
 
-	once sync.Once
-	http *http.Client
+	once        sync.Once
+	http, https *http.Client
 }
 
 const defaultTimeout = 3 * time.Second
@@ -558,21 +559,12 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if c.Secret != "" {
-		// With an explicit http:// the user accepts clear text.
-		if base == "http://"+addr && !loopback(req.URL.Hostname()) {
-			return &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
-		}
 		req.Header.Set("Authorization", "Bearer "+c.Secret)
 	}
-	c.once.Do(func() {
-		c.http = &http.Client{
-			Transport: &http.Transport{TLSClientConfig: c.TLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: 30 * time.Second},
-			CheckRedirect: func(*http.Request, []*http.Request) error {
-				return http.ErrUseLastResponse // nodes never redirect, and no other server may get the secret
-			},
-		}
-	})
-	resp, err := c.http.Do(req)
+	resp, err := c.clientFor(req.URL.Scheme).Do(req)
+	if errors.Is(err, plaintext.ErrRefused) {
+		return notSent(addr)
+	}
 	if err != nil {
 		short := shortError(ctx, addr, err, timeout) // before the probe, which may use up the timeout
 		if c.isClientPort(ctx, req.URL, err) {
@@ -603,6 +595,38 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 		return notOfNode(addr, err)
 	}
 	return nil
+}
+
+func (c *Client) clientFor(scheme string) *http.Client {
+	c.once.Do(func() {
+		c.https = c.newHTTPClient(new(net.Dialer))
+		c.http = c.https
+		if c.Secret != "" && !c.Plaintext {
+			c.http = c.newHTTPClient(plaintext.Dialer())
+		}
+	})
+	if scheme == "https" {
+		return c.https
+	}
+	return c.http
+}
+
+// newHTTPClient uses no proxy from the environment, so the dialer sees where the secret goes.
+func (c *Client) newHTTPClient(dialer *net.Dialer) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: c.TLS, MaxIdleConnsPerHost: 2, IdleConnTimeout: 30 * time.Second},
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse // nodes never redirect, and no other server may get the secret
+		},
+	}
+}
+
+func notSent(addr string) error {
+	cure := plaintext.Cure
+	if strings.HasPrefix(addr, "http://") {
+		cure = "write https://, or on a trusted network give --plaintext (STILE_PLAINTEXT=true)"
+	}
+	return &SettingsError{addr, fmt.Sprintf("was not asked, as %v: %s", plaintext.ErrRefused, cure)}
 }
 
 func notOfNode(addr string, err error) error {

@@ -110,11 +110,6 @@ func TestSecretStaysHere(t *testing.T) {
 	if _, err := c.Status(t.Context(), strings.TrimPrefix(s.URL, "http://")); err == nil || stolen != "" {
 		t.Errorf("a redirect was followed: %v, %q", err, stolen)
 	}
-	// In the clear to others only if the address says so.
-	_, err := c.Status(t.Context(), "192.0.2.1:5626")
-	if !errors.As(err, new(*SettingsError)) || !strings.Contains(err.Error(), "not sent in clear text") {
-		t.Errorf("%v", err)
-	}
 	if base, err := c.base("http://192.0.2.1:5626"); err != nil || base != "http://192.0.2.1:5626" {
 		t.Errorf("%q, %v", base, err)
 	}

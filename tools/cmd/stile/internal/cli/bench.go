@@ -2,7 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 	"github.com/stile-lock/stile/tools/internal/load"
 )
 
@@ -64,6 +67,9 @@ func (k *benchCommand) driver(a *app) (load.Driver, error) {
 		if cfg != nil {
 			options = append(options, client.TLS(cfg))
 		}
+		if a.Plaintext {
+			options = append(options, client.Plaintext())
+		}
 		return load.Client{Addrs: a.Addrs, Options: options}, nil
 	case strings.Contains(a.Addrs, ","):
 		return nil, failed(ExitFailure, "--driver %s loads one server: give the address of the active node with --addrs; `stile status` tells which it is", k.Driver)
@@ -74,7 +80,25 @@ func (k *benchCommand) driver(a *app) (load.Driver, error) {
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), "5625")
 	}
-	return load.Raw{Addr: addr, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, nil
+	if secret != "" && !a.Plaintext {
+		addr, err = localTarget(a.ctx, addr)
+	}
+	if errors.Is(err, plaintext.ErrRefused) {
+		return nil, failed(ExitFailure, "%s: %w: use --driver client with TLS, or on a trusted network give --plaintext", a.Addrs, plaintext.ErrRefused)
+	}
+	return load.Raw{Addr: addr, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, err
+}
+
+// localTarget returns the loopback address at which a server answers, so that no later lookup leads the secret elsewhere.
+func localTarget(ctx context.Context, addr string) (string, error) {
+	dialer := plaintext.Dialer()
+	dialer.Timeout = 5 * time.Second
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = conn.Close() }()
+	return conn.RemoteAddr().String(), nil
 }
 
 func (k *benchCommand) write(out io.Writer, res *load.Result) error {

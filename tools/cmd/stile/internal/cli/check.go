@@ -81,8 +81,8 @@ func (k *checkCommand) settings(a *app) (*probe.Settings, error) {
 	}
 	credentials := a.readCredentials()
 	return &probe.Settings{
-		Addrs: probe.Split(a.Addrs), Name: a.name(), Secret: credentials.secret, TLS: credentials.tls, Prefix: k.Prefix,
-		RetryFor: a.retryFor(checkRetry), LookUp: net.DefaultResolver.LookupHost,
+		Addrs: probe.Split(a.Addrs), Name: a.name(), Secret: credentials.secret, TLS: credentials.tls, Plaintext: a.Plaintext,
+		Prefix: k.Prefix, RetryFor: a.retryFor(checkRetry), LookUp: net.DefaultResolver.LookupHost,
 	}, credentials.err
 }
 

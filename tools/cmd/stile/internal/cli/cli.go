@@ -29,6 +29,7 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/adminapi"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/job"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/logqueue"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 )
 
@@ -96,6 +97,7 @@ type Globals struct {
 	TLSCA           string `name:"tls-ca" env:"STILE_TLS_CA" placeholder:"FILE" group:"Security" help:"PEM file with the CA certificates for verifying the servers."`
 	TLSCert         string `env:"STILE_TLS_CERT" placeholder:"FILE" group:"Security" help:"PEM file with this client's certificate, for mTLS. Needs --tls-key."`
 	TLSKey          string `env:"STILE_TLS_KEY" placeholder:"FILE" group:"Security" help:"PEM file with the private key of --tls-cert."`
+	Plaintext       bool   `env:"STILE_PLAINTEXT" group:"Security" help:"Send secrets without TLS also beyond loopback, on a trusted network."`
 
 	Verbose bool             `short:"v" help:"Log connection events."`
 	Version kong.VersionFlag `help:"Print the version and exit."`
@@ -326,6 +328,7 @@ const (
 	giveTLSHint           = "If the servers use TLS, give --tls or --tls-ca."
 	leaveOutTLSHint       = "The servers do not speak TLS: leave out --tls and --tls-ca, or use the address where they do."
 	clientCertificateHint = "The servers refuse this client: give a certificate that they accept with --tls-cert and --tls-key."
+	plaintextHint         = "To reach these servers, " + plaintext.Cure + "."
 	noNodeHint            = "Is a node running (stiled), and are --addrs or STILE_ADDRS right?"
 	noNodeOrTLSHint       = noNodeHint + " If it uses TLS, give --tls or --tls-ca."
 )
@@ -352,12 +355,18 @@ func noServer(text string, e *client.Error) (int, string) {
 	if cure == secretHint {
 		text = worded(e, "the secret is missing or wrong")
 	}
+	if cure == plaintextHint { // the client's reasons name its own option, and no flag
+		text = worded(&client.Error{Op: e.Op, Key: e.Key}, plaintext.ErrRefused.Error()+", and no address is loopback")
+	}
 	return status, text + "\n" + cure
 }
 
 // cureForNoServer returns the exit status, and what to do. A refused secret or certificate
 // gives ExitFailure, because a retry would not help.
 func cureForNoServer(e *client.Error) (int, string) {
+	if len(e.Addrs) > 0 && !slices.ContainsFunc(e.Addrs, mayGetSecret) {
+		return ExitFailure, plaintextHint
+	}
 	for _, a := range e.Addrs {
 		var refused *client.ServerError
 		var certificate *tls.CertificateVerificationError
@@ -393,6 +402,9 @@ func cureForNoServer(e *client.Error) (int, string) {
 	}
 	return ExitNoServer, noNodeOrTLSHint
 }
+
+// mayGetSecret looks for the words of SPEC.md 13.35.
+func mayGetSecret(a client.AddrError) bool { return !plaintext.IsRefusal(a.Reason) }
 
 // speaksHTTP looks for the words of SPEC.md 13.33.
 func speaksHTTP(a client.AddrError) bool { return strings.Contains(a.Reason, "speaks HTTP") }
@@ -447,6 +459,9 @@ func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Clien
 	if a.Verbose {
 		opts = append(opts, client.Logger(a.verboseLog()))
 	}
+	if a.Plaintext {
+		opts = append(opts, client.Plaintext())
+	}
 	credentials, err := a.credentials(ctx)
 	if err != nil {
 		return nil, err
@@ -487,7 +502,7 @@ func (a *app) admin() (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &adminapi.Client{Secret: secret, TLS: cfg, Forward: true}
+	c := &adminapi.Client{Secret: secret, TLS: cfg, Plaintext: a.Plaintext, Forward: true}
 	for addr := range strings.SplitSeq(a.Admin, ",") {
 		if addr = strings.TrimSpace(addr); addr != "" {
 			c.Addrs = append(c.Addrs, addr)

@@ -77,8 +77,7 @@ func isTypoOf(name, known string) bool {
 }
 
 // checkBlank refuses settings that are given without a value, on the command line or in the
-// environment, as "$CA" is where CA is not set. Without --tls-ca the secret would be sent
-// in clear text.
+// environment, as "$CA" is where CA is not set. Without --tls-ca, TLS would be off.
 func checkBlank(flags []*kong.Flag) error {
 	for _, f := range flags {
 		if !f.Set || f.Target.Kind() != reflect.String || strings.TrimSpace(f.Target.String()) != "" {

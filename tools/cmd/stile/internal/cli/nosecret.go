@@ -103,6 +103,9 @@ func (a *app) releaseLine(key string, token uint64, node string) string {
 	if a.TLS && !spelling.IsOn(os.Getenv("STILE_TLS")) {
 		flags = append(flags, "--tls")
 	}
+	if a.Plaintext && !spelling.IsOn(os.Getenv("STILE_PLAINTEXT")) {
+		flags = append(flags, "--plaintext")
+	}
 	if strings.HasPrefix(key, "-") {
 		return "stile release " + strings.Join(flags, " ") + " -- " + shellWord(key)
 	}

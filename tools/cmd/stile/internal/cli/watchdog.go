@@ -28,6 +28,7 @@ type releaseOrder struct {
 	Tokens      map[string]uint64 // by key
 	Addrs, Name string
 	RetryFor    time.Duration
+	Plaintext   bool
 
 	// Files are read at the release, because a job may outlive its secret and its certificates.
 	// They are nil if one of them can be read only by stile itself.
@@ -71,6 +72,7 @@ func (u *usedCredentials) rememberCAs(state tls.ConnectionState) error {
 // releaseOrder returns the encoded order for locks.
 func (a *app) releaseOrder(locks []*client.Lock) (_ []byte, err error) {
 	o := releaseOrder{Tokens: map[string]uint64{}, Addrs: a.Addrs, Name: a.name(), RetryFor: a.retryFor(defaultRetry), Files: a.credentialFiles()}
+	o.Plaintext = a.Plaintext
 	for _, l := range locks {
 		o.Tokens[l.Key()] = l.Token()
 	}
@@ -149,7 +151,11 @@ func releaseForKilled(ctx context.Context, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("stile was killed before it had named the lock: %w", err)
 	}
-	c, err := client.Dial(ctx, o.Addrs, client.Name(o.Name), o.credentials(), client.Logger(slog.New(slog.DiscardHandler)))
+	options := []client.Option{client.Name(o.Name), o.credentials(), client.Logger(slog.New(slog.DiscardHandler))}
+	if o.Plaintext {
+		options = append(options, client.Plaintext())
+	}
+	c, err := client.Dial(ctx, o.Addrs, options...)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 )
 
 // silenceLimit is how long a connection may take to open, and a request to be answered (SPEC.md 13.2, 13.3).
@@ -35,10 +36,13 @@ type conn struct {
 }
 
 // dial connects to an address, with TLS unless cfg is nil. The certificate must be valid for host.
-func dial(ctx context.Context, addr, host string, cfg *tls.Config) (*conn, error) {
+func dial(ctx context.Context, dialer *net.Dialer, addr, host string, cfg *tls.Config) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, silenceLimit)
 	defer cancel()
-	plain, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	plain, err := dialer.DialContext(ctx, "tcp", addr)
+	if errors.Is(err, plaintext.ErrRefused) {
+		return nil, plaintext.ErrRefused
+	}
 	if err != nil {
 		return nil, err
 	}

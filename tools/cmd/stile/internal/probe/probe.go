@@ -32,7 +32,9 @@ type Settings struct {
 	Name   string
 	Secret string
 	TLS    *tls.Config // nil for none
-	Prefix string      // of the random key
+	// Plaintext lets the secret leave this machine without TLS.
+	Plaintext bool
+	Prefix    string // of the random key
 	// RetryFor is how long further rounds may begin while a failover or a start may be under way.
 	RetryFor time.Duration
 	// LookUp returns the IP addresses of a name, at least one.
