@@ -69,17 +69,60 @@ func TestANodeOfRootKeepsTheOwnerOfTheStateDirectory(t *testing.T) {
 func TestANodeOfRootGivesAwayNoFileBehindALink(t *testing.T) {
 	t.Parallel()
 	dir, ofRoot := dirOfService(t), t.TempDir()
-	existing, missing := filepath.Join(ofRoot, "existing"), filepath.Join(ofRoot, "missing")
-	must(t, os.WriteFile(existing, nil, 0o600))
-	must(t, os.Link(existing, filepath.Join(dir, "lock")))
-	must(t, os.Symlink(missing, filepath.Join(dir, "last-write")))
 	must(t, os.Symlink(ofRoot, filepath.Join(dir, "wal")))
 	n := startIn(t, dir, "--replication=quorum")
 	n.kill()
-	for _, path := range []string{ofRoot, existing, missing, firstFile(dir)} {
+	for _, path := range []string{ofRoot, firstFile(dir)} {
 		if ownerOf(t, path) != 0 {
 			t.Errorf("%s was given away", path)
 		}
+	}
+}
+
+// A node has written the directory. Its owner then replaces one name with a link to a copy that is root's.
+func TestANodeOfRootFollowsNoLinkOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	for mode, names := range map[string][]string{
+		"sync":   {"lock", "epoch", "audit", "table", "table/last-write"},
+		"quorum": {"wal", "wal/0000000000000000.wal", "last-write"},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			dir := dirOfService(t)
+			flags := []string{"--replication=" + mode, "--audit-log=" + filepath.Join(dir, "audit")}
+			n := startIn(t, dir, flags...)
+			n.dial().acquire("key", "10")
+			n.kill()
+			for _, name := range names {
+				path, target := filepath.Join(dir, name), filepath.Join(t.TempDir(), "of-root")
+				must(t, os.Rename(path, target))
+				must(t, os.Symlink(target, path))
+				must(t, os.Lchown(path, serviceUser, serviceUser))
+				refusesToStart(t, stiled, dir, 1, flags, path+" is a symbolic link")
+				if name == "lock" || name == "wal" {
+					repair(t, 1, path+" is a symbolic link", "--discard-log", "--state-dir="+dir)
+				}
+				must(t, os.Remove(path))
+				must(t, os.Rename(target, path))
+			}
+		})
+	}
+}
+
+func TestANodeOfRootFollowsNoLinkThatAppearsLater(t *testing.T) {
+	t.Parallel()
+	dir, ofRoot := dirOfService(t), filepath.Join(t.TempDir(), "file")
+	audit := filepath.Join(dir, "audit")
+	must(t, os.WriteFile(ofRoot, []byte("precious"), 0o600))
+	n := startIn(t, dir, "--audit-log="+audit)
+	must(t, os.Remove(audit))
+	must(t, os.Symlink(ofRoot, audit))
+	must(t, os.Lchown(audit, serviceUser, serviceUser))
+	c := n.dial()
+	c.release("key", c.acquire("key", "10"))
+	n.problem(audit + " is a symbolic link")
+	if contentOf(t, ofRoot) != "precious" {
+		t.Errorf("root's file has %q", contentOf(t, ofRoot))
 	}
 }
 

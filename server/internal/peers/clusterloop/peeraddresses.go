@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"sync"
 
@@ -47,7 +46,7 @@ func (l *Loop) rememberAddresses(tc *transport.Config) {
 
 // load reads the file, and forgets the nodes that are no longer listed.
 func (a *peerAddresses) load(peers contract.List) (stored map[string]netip.Addr, err error) {
-	text, err := os.ReadFile(a.path)
+	text, err := disk.ReadFile(a.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

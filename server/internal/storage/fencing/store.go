@@ -263,7 +263,7 @@ func secondOf(clock time.Time) uint32 {
 
 func (s *Store) read() (r record, err error) {
 	name := filepath.Join(s.dir, epochFile)
-	raw, err := os.ReadFile(name)
+	raw, err := disk.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
@@ -358,7 +358,7 @@ func (s *Store) put(r record) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			os.Remove(f.Name())
+			disk.Remove(f.Name())
 		}
 	}()
 	_, err = f.WriteString(encodeEpoch(r, s.Version()))
@@ -371,7 +371,7 @@ func (s *Store) put(r record) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = os.Rename(f.Name(), filepath.Join(s.dir, epochFile)); err != nil {
+	if err = disk.Rename(f.Name(), filepath.Join(s.dir, epochFile)); err != nil {
 		return err
 	}
 	s.removeLeftovers()
@@ -380,13 +380,13 @@ func (s *Store) put(r record) (err error) {
 
 // removeLeftovers removes the files of attempts that were interrupted by a crash.
 func (s *Store) removeLeftovers() {
-	names, err := os.ReadDir(s.dir)
+	names, err := disk.ReadDir(s.dir)
 	if err != nil {
 		return
 	}
 	for _, n := range names {
 		if strings.HasPrefix(n.Name(), epochFile+".new-") {
-			os.Remove(filepath.Join(s.dir, n.Name()))
+			disk.Remove(filepath.Join(s.dir, n.Name()))
 		}
 	}
 }

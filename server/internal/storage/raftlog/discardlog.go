@@ -32,7 +32,7 @@ func Discard(stateDir string) (kept string, err error) {
 			kept = aside
 		}
 	}
-	err = os.RemoveAll(filepath.Join(stateDir, oldDir, signpost))
+	err = disk.RemoveAll(filepath.Join(stateDir, oldDir, signpost))
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func Discard(stateDir string) (kept string, err error) {
 		}
 	}
 	// The mark goes last: until then no node starts with what is left.
-	err = errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
+	err = errors.Join(disk.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
 	if err == nil {
 		// On a full disk, the discard has still succeeded.
 		_ = expectNewLog(stateDir)
@@ -65,7 +65,7 @@ func setAside(dir, suffix string) (aside string, err error) {
 		return "", err
 	}
 	for _, name := range names {
-		err = os.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
+		err = disk.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
 		if err != nil {
 			return "", err
 		}
@@ -82,7 +82,7 @@ func makeAside(dir string) (string, error) {
 // markDiscarded keeps a directory of the log from being empty (see Existed). It syncs the directory,
 // or a power cut could bring back the signpost.
 func markDiscarded(dir string) error {
-	entries, unreadable := os.ReadDir(dir)
+	entries, unreadable := disk.ReadDir(dir)
 	if unreadable != nil {
 		return nil // it is missing, or somebody else's
 	}
@@ -101,12 +101,12 @@ func (f *files) dropStaleMark() error {
 	if err != nil || len(f.paths) > 0 && f.suffix != oldSuffix {
 		return nil
 	}
-	entries, _ := os.ReadDir(filepath.Join(f.stateDir, oldDir)) // an error says that there are none
+	entries, _ := disk.ReadDir(filepath.Join(f.stateDir, oldDir)) // an error says that there are none
 	for _, e := range entries {
 		info, err := e.Info()
 		discardedSince := err == nil && strings.HasPrefix(e.Name(), discarded) && info.ModTime().After(mark.ModTime())
 		if discardedSince {
-			return os.Remove(f.path(wal.MarkName))
+			return disk.Remove(f.path(wal.MarkName))
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func findFiles(stateDir string) (*files, error) {
 
 // addSegments adds those of one location. If it has any, the next segment goes there too.
 func (f *files) addSegments(dir, suffix string) error {
-	entries, err := os.ReadDir(dir)
+	entries, err := disk.ReadDir(dir)
 	absent := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 	if err != nil && !absent {
 		return err
@@ -101,7 +101,7 @@ func (f *files) List() (names []string, err error) {
 	return names, nil
 }
 
-func (f *files) Read(name string) ([]byte, error) { return os.ReadFile(f.path(name)) }
+func (f *files) Read(name string) ([]byte, error) { return disk.ReadFile(f.path(name)) }
 
 func (f *files) ReadAt(name string, b []byte, offset int64) (int, error) {
 	path := f.path(name)
@@ -149,7 +149,7 @@ func (f *files) Sync() error { return disk.SyncDir(f.dir) }
 func (f *files) WriteAt(name string, data []byte, offset int64) (err error) {
 	file := f.mark
 	if name != wal.MarkName || file == nil {
-		file, err = os.OpenFile(f.path(name), os.O_WRONLY, 0) // one system call, as a commit may be waiting
+		file, err = disk.OpenFile(f.path(name), os.O_WRONLY, 0) // one system call, as a commit may be waiting
 		if errors.Is(err, fs.ErrNotExist) {
 			file, err = disk.Create(f.path(name), os.O_WRONLY, 0o600)
 		}
@@ -180,7 +180,7 @@ func (f *files) SyncFile(name string) error {
 }
 
 func syncFile(path string) error {
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	file, err := disk.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func (f *files) move() error {
 	}
 	for name, from := range f.paths {
 		to := filepath.Join(f.dir, newName(name))
-		err = os.Rename(from, to)
+		err = disk.Rename(from, to)
 		if err != nil {
 			return err
 		}

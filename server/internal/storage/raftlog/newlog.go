@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/stile-lock/stile/server/internal/system/disk"
@@ -19,7 +18,7 @@ const newLogFile = "new-log"
 
 // expectNewLog is for a directory without a log.
 func expectNewLog(stateDir string) error {
-	epoch, err := os.ReadFile(filepath.Join(stateDir, "epoch"))
+	epoch, err := disk.ReadFile(filepath.Join(stateDir, "epoch"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // without an epoch, an empty log counts as new anyway
 	}
@@ -30,14 +29,14 @@ func expectNewLog(stateDir string) error {
 }
 
 func newLogExpected(stateDir string) bool {
-	then, errThen := os.ReadFile(filepath.Join(stateDir, newLogFile))
-	now, errNow := os.ReadFile(filepath.Join(stateDir, "epoch"))
+	then, errThen := disk.ReadFile(filepath.Join(stateDir, newLogFile))
+	now, errNow := disk.ReadFile(filepath.Join(stateDir, "epoch"))
 	return errThen == nil && errNow == nil && bytes.Equal(then, now)
 }
 
 // newLogBegun must have returned before the node votes or stores a change.
 func newLogBegun(stateDir string) error {
-	err := os.Remove(filepath.Join(stateDir, newLogFile))
+	err := disk.Remove(filepath.Join(stateDir, newLogFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
@@ -15,6 +14,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 	"github.com/stile-lock/stile/server/internal/system/access"
+	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
 // ErrSettings says that a state directory can't be used with the settings: the next start would fail too.
@@ -63,7 +63,7 @@ func Exists(stateDir string) bool {
 // files that were removed. An empty volume at wal is no such trace: an operator has put it there.
 func Existed(stateDir string) bool {
 	isEmpty := func(dir string) bool {
-		entries, err := os.ReadDir(filepath.Join(stateDir, dir))
+		entries, err := disk.ReadDir(filepath.Join(stateDir, dir))
 		return err == nil && len(entries) == 0
 	}
 	return Exists(stateDir) || isEmpty(oldDir) || isEmpty(newDir) && !hasVolume(stateDir)

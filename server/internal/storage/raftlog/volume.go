@@ -39,12 +39,12 @@ func checkVolume(stateDir string) error {
 		return fmt.Errorf("%s and %s in %s are the same directory: remove the link or the mount at %s", newDir, oldDir, stateDir, dir)
 	}
 	probe := filepath.Join(dir, partialCopy)
-	_, err := os.ReadDir(dir)
+	_, err := disk.ReadDir(dir)
 	if err == nil {
 		err = disk.WriteFile(probe, nil)
 	}
 	if err == nil {
-		err = os.Remove(probe)
+		err = disk.Remove(probe)
 	}
 	// A log on a full volume can still be opened.
 	if err == nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
@@ -81,7 +81,7 @@ func (f *files) copyToVolume() error {
 	f.dir, f.suffix = dir, newSuffix
 	for name, original := range originals {
 		f.paths[name] = filepath.Join(dir, newName(name))
-		err = os.Remove(original)
+		err = disk.Remove(original)
 		if err != nil {
 			return err
 		}
@@ -100,14 +100,14 @@ func copyFile(from, to string) error {
 	}
 	err = errors.Join(readInto(file, from), file.Sync(), file.Close())
 	if err != nil {
-		return errors.Join(err, os.Remove(partial))
+		return errors.Join(err, disk.Remove(partial))
 	}
-	return os.Rename(partial, to)
+	return disk.Rename(partial, to)
 }
 
 // readInto needs little memory, however large the file is.
 func readInto(w io.Writer, path string) error {
-	file, err := os.Open(path)
+	file, err := disk.Open(path)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (f *files) dropCopies() error {
 		return nil
 	}
 	for _, path := range f.copies {
-		err := os.Remove(path)
+		err := disk.Remove(path)
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ type dir struct {
 func (d *dir) path(name string) string { return filepath.Join(string(d.Dir), name) }
 
 func (d *dir) List() (names []string, err error) {
-	entries, err := os.ReadDir(string(d.Dir))
+	entries, err := disk.ReadDir(string(d.Dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -35,7 +35,7 @@ func (d *dir) List() (names []string, err error) {
 // Read closes the mark, because the log is opened anew, and the mark may have been removed.
 func (d *dir) Read(name string) ([]byte, error) {
 	d.closeMark()
-	return os.ReadFile(d.path(name))
+	return disk.ReadFile(d.path(name))
 }
 
 func (d *dir) Size(name string) (int64, error) {
@@ -82,7 +82,7 @@ func (d *dir) SyncFile(name string) error {
 
 // syncData is safe for any goroutine.
 func (d *dir) syncData(name string) error {
-	file, err := os.OpenFile(d.path(name), os.O_WRONLY, 0)
+	file, err := disk.OpenFile(d.path(name), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (d *dir) syncData(name string) error {
 func (d *dir) Remove(name string) error {
 	size, _ := d.Size(name) // Remove reports the error
 	free, volume := d.space()
-	if volume > 0 && free < 2*size && os.Remove(d.path(name)) == nil {
+	if volume > 0 && free < 2*size && disk.Remove(d.path(name)) == nil {
 		return d.Sync()
 	}
 	return d.Dir.Remove(name)

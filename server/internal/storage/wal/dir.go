@@ -13,7 +13,7 @@ type Dir string
 
 // ReadAt is that of FS.
 func (d Dir) ReadAt(name string, b []byte, offset int64) (int, error) {
-	f, err := os.Open(filepath.Join(string(d), name))
+	f, err := disk.Open(filepath.Join(string(d), name))
 	if err != nil {
 		return 0, err
 	}

@@ -14,11 +14,11 @@ import (
 
 // Remove implements FS. It frees the blocks of the file in the background.
 func (d Dir) Remove(name string) error {
-	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY, 0)
+	f, err := disk.OpenFile(filepath.Join(string(d), name), os.O_WRONLY, 0)
 	if err != nil {
 		return refused(err)
 	}
-	err = os.Remove(f.Name())
+	err = disk.Remove(f.Name())
 	if err != nil {
 		return errors.Join(refused(err), f.Close())
 	}

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"os"
 	"path/filepath"
 
 	"github.com/stile-lock/stile/server/internal/system/disk"
@@ -9,7 +8,7 @@ import (
 
 // Remove implements FS. Windows can't remove an open file, so its blocks are freed at once.
 func (d Dir) Remove(name string) error {
-	if err := os.Remove(filepath.Join(string(d), name)); err != nil {
+	if err := disk.Remove(filepath.Join(string(d), name)); err != nil {
 		return refused(err)
 	}
 	return disk.SyncDir(string(d))

@@ -35,7 +35,7 @@ func MakeDir(dir string) error {
 		}
 		changed = append(changed, filepath.Dir(missing))
 	}
-	err := os.MkdirAll(dir, 0o700)
+	err := mkdirAll(dir, false)
 	if err != nil {
 		return err
 	}

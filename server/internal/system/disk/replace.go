@@ -16,9 +16,9 @@ func Replace(path string, content []byte) error {
 	_, err = f.Write(content)
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err != nil {
-		return errors.Join(err, os.Remove(temporary))
+		return errors.Join(err, Remove(temporary))
 	}
-	err = os.Rename(temporary, path)
+	err = Rename(temporary, path)
 	if err != nil {
 		return err
 	}
