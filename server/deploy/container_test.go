@@ -166,13 +166,16 @@ func TestCompose(t *testing.T) {
 		}
 		c := settings(t, service.Command, env, files)
 		member(t, c, i)
+		if !c.Plaintext {
+			t.Errorf("%s has neither TLS nor plaintext", name)
+		}
 		if c.Replication != "quorum" {
 			t.Errorf("%s runs in %s mode, so `docker compose up` frees all locks after a change", name, c.Replication)
 		}
 		if got := c.PeerList[i].Addr; got != name+":5625" {
 			t.Errorf("%s is known as %s", name, got)
 		}
-		// Without TLS, stile sends a secret only to an address that it was given, and the admin secret only after "http://".
+		// Without TLS, stile sends a secret only to an address that it was given, and only with plaintext.
 		admins := strings.NewReplacer("stile", "http://stile", ":5625", ":5626").Replace(env["STILE_PEERS"])
 		if env["STILE_ADDRS"] != env["STILE_PEERS"] || env["STILE_ADMIN_ADDRS"] != admins {
 			t.Errorf("stile in %s does not know all nodes: %q and %q", name, env["STILE_ADDRS"], env["STILE_ADMIN_ADDRS"])

@@ -161,6 +161,7 @@ func (c combination) checkNode() {
 	c.want("quorum mode", node.Replication == "quorum", !c.has("mode"))
 	c.want("sync mode", node.Replication == "sync", c.has("mode: sync"))
 	c.want("TLS", node.TLS != nil, c.has("tls"))
+	c.want("plaintext", node.Plaintext, !c.has("tls"))
 	c.want("mTLS", node.TLSClientCA != "", c.has("clientCertificates"))
 	c.want("HTTP", node.HTTP == ":5627", c.has("http"))
 	c.want("forwarding", slices.Contains(stiled.Args, "--listen-forward=:5628"), !c.has("service: {enabled: false"))

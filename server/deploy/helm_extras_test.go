@@ -84,8 +84,11 @@ func TestChartNotesWarnOfTwoNodesInQuorumMode(t *testing.T) {
 	}
 	writeFiles(t, dir, map[string]string{"templates/notes.yaml": `notes: {{ include "stile/templates/NOTES.txt" . | toJson }}`})
 	for values, want := range map[string]bool{"replicas=2": true, "replicas=3": false, "replicas=2,mode=sync": false} {
-		notes := output(t, "helm", "template", "stile", dir, "--kube-version=1.30.0", "--show-only=templates/notes.yaml", "--set="+values)
+		notes := output(t, "helm", "template", "stile", dir, "--kube-version=1.30.0", "--show-only=templates/notes.yaml", "--set=plaintext=true,"+values)
 		if strings.Contains(notes, "two nodes in quorum mode have no failover") != want || !strings.Contains(notes, "-- stile check") {
+			t.Errorf("%s: %s", values, notes)
+		}
+		if !strings.Contains(notes, "STILE_PLAINTEXT=true") {
 			t.Errorf("%s: %s", values, notes)
 		}
 	}

@@ -98,7 +98,7 @@ func TestKubernetesGuideValues(t *testing.T) {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"values.yaml": block[1]})
 		r := renderInstall(t, append(guide.install(t), "--values", filepath.Join(dir, "values.yaml")))
-		c := combination{t, r, block[1]}
+		c := combination{t, r, block[1] + strings.Join(guide.install(t), " ")}
 		c.checkNode()
 		memory := r.set.Spec.Template.Spec.Containers[0].Resources.Limits.Memory()
 		volume := r.set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests.Storage()
@@ -129,17 +129,21 @@ func TestKubernetesGuidePod(t *testing.T) {
 		}
 	}
 	c.want("the address", env["STILE_ADDRS"], forwarding)
+	host, _, _ := strings.Cut(forwarding, ":")
+	c.want("a certificate for the address", slices.Contains(c.certificate.Spec.DNSNames, host), true)
 	c.want("the time for retries, which is the default of stile", env["STILE_RETRY_FOR"], "30s")
 	c.want("the mounted volume", app.VolumeMounts[0].Name, volume.Name)
 	c.want("the secret's file", env["STILE_SECRET_FILE"], path.Join(app.VolumeMounts[0].MountPath, "clients"))
 	mode := volume.Secret.DefaultMode
 	c.want("a mode about which stile does not warn", mode != nil && *mode == 0o440, true)
+	c.want("the CA certificate", env["STILE_TLS_CA"], path.Join(app.VolumeMounts[0].MountPath, "ca.crt"))
 	c.want("a secret for clients", len(c.secret.Data["clients"]) > 0, true)
 	for _, command := range []string{
 		"docker push " + c.set.Spec.Template.Spec.Containers[0].Image,
 		"docker push " + app.Image,
 		fmt.Sprintf("kubectl -n %s get secret %s -o jsonpath='{.data.clients}' | base64 -d >clients", c.secret.Namespace, c.secret.Name),
-		fmt.Sprintf("kubectl -n %s create secret generic %s --from-file=clients", pod.Namespace, volume.Secret.SecretName),
+		fmt.Sprintf(`kubectl -n %s get secret %s -o jsonpath='{.data.ca\.crt}' | base64 -d >ca.crt`, c.set.Namespace, c.certificate.Spec.SecretName),
+		fmt.Sprintf("kubectl -n %s create secret generic %s --from-file=clients --from-file=ca.crt", pod.Namespace, volume.Secret.SecretName),
 	} {
 		guide.find(t, "(?m)^"+regexp.QuoteMeta(command)+"$")
 	}
@@ -169,31 +173,4 @@ func TestKubernetesGuideDeployment(t *testing.T) {
 		c.want(variable.Name, slices.Contains(candidate.Env, variable), needed)
 	}
 	c.want("no probe", candidate.ReadinessProbe == nil && candidate.LivenessProbe == nil && candidate.StartupProbe == nil, true)
-}
-
-// With the guide's values for TLS, the candidates get the CA certificate that the nodes mount.
-func TestKubernetesGuideDeploymentWithTLS(t *testing.T) {
-	guide := readKubernetesGuide(t)
-	dir := t.TempDir()
-	writeFiles(t, dir, map[string]string{"values.yaml": guide.find(t, "(?s)```yaml\n(tls:\n.*?)```")[0][1]})
-	c := combination{T: t, rendered: renderInstall(t, append(guide.install(t), "--values", filepath.Join(dir, "values.yaml")))}
-	volumes := c.set.Spec.Template.Spec.Volumes
-	tls := volumes[slices.IndexFunc(volumes, func(v corev1.Volume) bool { return v.Name == "tls" })]
-
-	manifest := guide.find(t, "(?s)```yaml\n(apiVersion: \\S+\nkind: Deployment\n.*?)```")[0][1]
-	var deployment appsv1.Deployment
-	err := yaml.UnmarshalStrict([]byte(strings.ReplaceAll(manifest, "# - ", "- ")), &deployment)
-	if err != nil {
-		t.Fatal(err)
-	}
-	spec := deployment.Spec.Template.Spec
-	candidate := spec.Containers[0]
-	authority := corev1.EnvVar{Name: "STILE_TLS_CA", Value: path.Join(candidate.VolumeMounts[0].MountPath, "ca.crt")}
-	c.want("the CA certificate", slices.Contains(candidate.Env, authority), true)
-	for _, command := range []string{
-		fmt.Sprintf(`kubectl -n %s get secret %s -o jsonpath='{.data.ca\.crt}' | base64 -d >ca.crt`, c.set.Namespace, tls.Secret.SecretName),
-		fmt.Sprintf("kubectl -n %s create secret generic %s --from-file=clients --from-file=ca.crt", deployment.Namespace, spec.Volumes[0].Secret.SecretName),
-	} {
-		guide.find(t, "(?m)^"+regexp.QuoteMeta(command))
-	}
 }

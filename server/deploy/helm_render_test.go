@@ -100,7 +100,8 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 }
 
 // renderChart renders the release "stile" in the namespace "locks", once for each text of values. They become
-// subcharts of one parent, because a start of Helm takes much longer than a rendering.
+// subcharts of one parent, because a start of Helm takes much longer than a rendering. Values without TLS
+// get plaintext.
 func renderChart(t *testing.T, values ...string) []rendered {
 	t.Helper()
 	parent := t.TempDir()
@@ -108,7 +109,7 @@ func renderChart(t *testing.T, values ...string) []rendered {
 	files := map[string]string{"Chart.yaml": "apiVersion: v2\nname: parent\nversion: 1.0.0\ndependencies:\n"}
 	for i, text := range values {
 		files["Chart.yaml"] += fmt.Sprintf("- {name: stile, version: 1.0.0, alias: c%d}\n", i)
-		files["given.yaml"] += fmt.Sprintf("c%d: {%s}\n", i, text)
+		files["given.yaml"] += fmt.Sprintf("c%d: {plaintext: %t, %s}\n", i, !strings.Contains(text, "tls:"), text)
 	}
 	writeFiles(t, parent, files)
 	text := output(t, "helm", "template", "stile", parent, "--namespace=locks", "--kube-version=1.30.0", "--values="+filepath.Join(parent, "given.yaml"))

@@ -19,7 +19,7 @@ func TestChartLint(t *testing.T) {
 	for _, choices := range slices.Concat(chartFeatures, chartOptions) {
 		last = append(last, choices[len(choices)-1])
 	}
-	for _, values := range []string{"", strings.Join(last, ", ")} {
+	for _, values := range []string{"plaintext: true", strings.Join(last, ", ")} {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"values.yaml": "{" + values + "}"})
 		output(t, "helm", "lint", "--strict", chartDir, "--values="+dir+"/values.yaml")
@@ -93,10 +93,10 @@ func TestChartStartsTheFirstNodeAlone(t *testing.T) {
 	}
 }
 
-// wantTemplateError renders a chart. An empty text wants no error.
+// wantTemplateError renders a chart with plaintext, unless the values turn that off. An empty text wants no error.
 func wantTemplateError(t *testing.T, dir, values, text string) {
 	t.Helper()
-	said, err := exec.CommandContext(t.Context(), need.Program(t, "helm"), "template", "stile", dir, "--kube-version=1.30.0", "--set="+values).CombinedOutput()
+	said, err := exec.CommandContext(t.Context(), need.Program(t, "helm"), "template", "stile", dir, "--kube-version=1.30.0", "--set=plaintext=true,"+values).CombinedOutput()
 	if (err != nil) != (text != "") || !strings.Contains(string(said), text) {
 		t.Errorf("%s: want the error %q, got %v: %.500s", values, text, err, said)
 	}
@@ -104,31 +104,34 @@ func wantTemplateError(t *testing.T, dir, values, text string) {
 
 func TestChartRefusesValues(t *testing.T) {
 	for values, text := range map[string]string{
-		"replicaCount=5":                   "replicaCount",
-		"mode=raft":                        "quorum",
-		"replicas=8":                       "replicas",
-		"resources.limits.memory=512m":     "memory",
-		"accounts.a.key={a/}":              "key",
-		"fullnameOverride=1st":             "set fullnameOverride",
-		"tls.enabled=true":                 "set either tls.existingSecret or",
-		"tls.existingSecret=a":             "set tls.enabled=true",
-		"accounts.a.max-held=5":            "give it keys or watch",
-		"accounts.a.max-held=0":            "minimum",
-		"accounts.a.max-lease=30s":         "at least 1m",
-		"accounts.a.max-hold=1M":           "at least 1s",
-		"accounts.a.max_lease=59 s":        "at least 1m",
-		"accounts.a.max-lease=99999d":      "at least 1m",
-		"settings.log_format=text":         "settings.log-format and settings.log_format are one setting",
-		"settings.TLS_CA=a":                "settings.TLS_CA is decided by the chart",
-		"podSecurityContext.runAsUser=0":   "runAsNonRoot=false",
-		"accounts.a.certificate=a":         "set tls.clientCertificates=true",
-		"settings.replication=sync":        "settings.replication is decided by the chart",
-		"firstNodeOnly=true":               "only for sync mode",
-		"mode=sync,leaving=1":              "only for quorum mode",
-		"leaving=3":                        "less than replicas",
-		"service.nodePort=30625":           "set service.type",
-		"http.enabled=true,http.port=5625": "are the same",
-		"prometheusRule.enabled=true":      "set serviceMonitor.enabled=true",
+		"replicaCount=5":                        "replicaCount",
+		"mode=raft":                             "quorum",
+		"replicas=8":                            "replicas",
+		"resources.limits.memory=512m":          "memory",
+		"accounts.a.key={a/}":                   "key",
+		"fullnameOverride=1st":                  "set fullnameOverride",
+		"tls.enabled=true":                      "set either tls.existingSecret or",
+		"plaintext=false":                       "choose how secrets cross the network",
+		"tls.enabled=true,tls.existingSecret=a": "exclude each other",
+		"settings.plaintext=true":               "settings.plaintext is decided by the chart",
+		"tls.existingSecret=a":                  "set tls.enabled=true",
+		"accounts.a.max-held=5":                 "give it keys or watch",
+		"accounts.a.max-held=0":                 "minimum",
+		"accounts.a.max-lease=30s":              "at least 1m",
+		"accounts.a.max-hold=1M":                "at least 1s",
+		"accounts.a.max_lease=59 s":             "at least 1m",
+		"accounts.a.max-lease=99999d":           "at least 1m",
+		"settings.log_format=text":              "settings.log-format and settings.log_format are one setting",
+		"settings.TLS_CA=a":                     "settings.TLS_CA is decided by the chart",
+		"podSecurityContext.runAsUser=0":        "runAsNonRoot=false",
+		"accounts.a.certificate=a":              "set tls.clientCertificates=true",
+		"settings.replication=sync":             "settings.replication is decided by the chart",
+		"firstNodeOnly=true":                    "only for sync mode",
+		"mode=sync,leaving=1":                   "only for quorum mode",
+		"leaving=3":                             "less than replicas",
+		"service.nodePort=30625":                "set service.type",
+		"http.enabled=true,http.port=5625":      "are the same",
+		"prometheusRule.enabled=true":           "set serviceMonitor.enabled=true",
 	} {
 		wantTemplateError(t, chartDir, values, text)
 	}

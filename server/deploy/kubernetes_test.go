@@ -66,6 +66,14 @@ func load(t *testing.T, text string) (m manifests) {
 	return m
 }
 
+// plaintextOfManifests returns the variable that stile.yaml has once its user has uncommented it.
+func plaintextOfManifests(t *testing.T) map[string]string {
+	t.Helper()
+	chosen := strings.Replace(read(t, "kubernetes/stile.yaml"), "# - {name: STILE_PLAINTEXT", "- {name: STILE_PLAINTEXT", 1)
+	variable := load(t, chosen).set.Spec.Template.Spec.Containers[0].Env[0]
+	return map[string]string{variable.Name: variable.Value}
+}
+
 func TestKubernetes(t *testing.T) {
 	for name, text := range variants(t) {
 		t.Run(name, func(t *testing.T) { checkManifests(t, load(t, text), strings.HasSuffix(name, "tls")) })
@@ -146,7 +154,11 @@ func checkManifests(t *testing.T, m manifests, secure bool) {
 			for _, a := range stiled.Args {
 				args = append(args, strings.NewReplacer("$(POD_NAME)", name, "$(POD_NAMESPACE)", "locks").Replace(a))
 			}
-			c := settings(t, args, nil, files)
+			var chosen map[string]string
+			if !secure {
+				chosen = plaintextOfManifests(t)
+			}
+			c := settings(t, args, chosen, files)
 			member(t, c, i)
 			if (c.TLS != nil) != secure || secure && (mounted["tls"].MountPath != "/etc/stile-tls" || c.TLSCA == "") {
 				t.Errorf("TLS is %v, of %+v", c.TLS, mounted["tls"])
@@ -179,6 +191,9 @@ func checkManifests(t *testing.T, m manifests, secure bool) {
 					t.Errorf("garbage is collected from %s on; the limit is %s", e.Value, hard)
 				}
 				limited = true
+				continue
+			}
+			if e.Name == "STILE_ADMIN_SECRET_FILE" && slices.Contains(stiled.Args, "--admin-secret-file="+e.Value) {
 				continue
 			}
 			if want := map[string]string{"POD_NAME": "metadata.name", "POD_NAMESPACE": "metadata.namespace"}[e.Name]; want == "" || e.ValueFrom.FieldRef.FieldPath != want {

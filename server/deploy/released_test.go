@@ -26,8 +26,8 @@ func released(t *testing.T, name string) string {
 	return string(text)
 }
 
-// The files that the latest release has shipped are valid settings of today's node. The Secret lacks
-// the optional key read.
+// The files that the latest release has shipped are valid settings of today's node, with the changelog's
+// step that adds plaintext. The Secret lacks the optional key read.
 func TestReleasedDeployments(t *testing.T) {
 	dir := secrets(t)
 	if err := os.Remove(filepath.Join(dir, "read")); err != nil {
@@ -35,7 +35,7 @@ func TestReleasedDeployments(t *testing.T) {
 	}
 	kubernetes := func(t *testing.T, text string) {
 		files := strings.NewReplacer("/etc/stile", dir, "$(POD_NAME)", "stile-1", "$(POD_NAMESPACE)", "locks")
-		c := settings(t, load(t, text).set.Spec.Template.Spec.Containers[0].Args, nil, files)
+		c := settings(t, load(t, text).set.Spec.Template.Spec.Containers[0].Args, plaintextOfManifests(t), files)
 		if c.Self != 1 || c.StartupTimeout != 30*time.Second || len(c.Warnings) != 1 {
 			t.Errorf("%+v", c)
 		}
@@ -49,7 +49,7 @@ func TestReleasedDeployments(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(released(t, "docker/compose.yaml")), &compose); err != nil {
 			t.Fatal(err)
 		}
-		env := map[string]string{}
+		env := map[string]string{"STILE_PLAINTEXT": "true", "STILE_STATE_DIR": "/var/lib/stile"} // the second is the image's
 		for name, value := range compose.Services["stile2"].Environment {
 			// Compose replaces a variable that is not set with its default.
 			text, err := template.Substitute(fmt.Sprint(value), func(string) (string, bool) { return "", false })
@@ -80,5 +80,5 @@ func TestReleasedDeployments(t *testing.T) {
 func TestReleasedChartValues(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"values.yaml": released(t, "helm/stile/values.yaml")})
-	output(t, "helm", "template", "stile", chartDir, "--kube-version=1.30.0", "--values="+filepath.Join(dir, "values.yaml"))
+	output(t, "helm", "template", "stile", chartDir, "--kube-version=1.30.0", "--set=plaintext=true", "--values="+filepath.Join(dir, "values.yaml"))
 }

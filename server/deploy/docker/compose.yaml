@@ -31,6 +31,9 @@ x-environment: &environment
   # The name of a container can't be resolved before it runs. In async and sync mode, a node
   # without contact to its peers waits this long before it becomes active.
   STILE_STARTUP_TIMEOUT: 30s
+  # The containers' network is on this machine, so secrets may cross it without TLS. Clients in that
+  # network need this variable too. Turn on TLS before you publish a port to other machines.
+  STILE_PLAINTEXT: "true"
   STILE_SECRET_FILE: /run/secrets/clients
   STILE_CLUSTER_SECRET_FILE: /run/secrets/cluster
   STILE_ADMIN: 0.0.0.0:5626

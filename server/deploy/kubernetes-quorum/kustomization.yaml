@@ -2,7 +2,8 @@
 # Build your own image first, as ../kubernetes/stile.yaml describes.
 #
 # The three nodes of ../kubernetes/stile.yaml in quorum mode: no lock has two holders, even
-# in a network partition. Make the secrets of that file, then:
+# in a network partition. For TLS, apply ../kubernetes-quorum-tls instead. Without TLS, uncomment
+# STILE_PLAINTEXT in that file, and give each client that variable too. Make the file's secrets, then:
 #
 #   kubectl apply -k .
 #
@@ -12,8 +13,6 @@
 #
 # To grow, raise replicas and append the new pods to --peers, in one step. Shrinking in
 # the same way causes an outage at each restart; the Helm chart shrinks without an outage.
-#
-# ../kubernetes-quorum-tls adds TLS.
 #
 # Kubernetes can't change the volumes of a StatefulSet, and a change of the mode needs a stop
 # of all nodes. Coming from another mode, first run

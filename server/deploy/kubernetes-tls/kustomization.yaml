@@ -21,11 +21,11 @@
 #     privateKey: {rotationPolicy: Always}
 #     issuerRef: {name: YOURS, kind: ClusterIssuer}
 #
-# Clients need ca.crt, and the secret as before; they need no certificate. Never issue
+# Clients need ca.crt in STILE_TLS_CA, and the secret `clients`, but no certificate. Never issue
 # anybody else a certificate for these hosts. Nodes reload new certificates by
 # themselves. All nodes speak TLS or none does: to turn it on in a running cluster, run
-# `kubectl delete statefulset stile --cascade=foreground` first, which frees all locks
-# except in quorum mode. Epochs stay.
+# `kubectl delete statefulset stile --cascade=foreground` first, and comment out
+# STILE_PLAINTEXT again. The locks stay held.
 #
 # ../kubernetes-quorum-tls adds quorum mode.
 apiVersion: kustomize.config.k8s.io/v1beta1

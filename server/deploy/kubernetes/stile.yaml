@@ -4,7 +4,13 @@
 # Three nodes in the default mode, sync: locks outlast the restart of all pods. To rule out
 # split brain too, choose ../kubernetes-quorum instead.
 #
-# First make the secrets, in the namespace of your choice: for clients, for operators who may
+# First choose how secrets cross the network. The nodes don't start until you have chosen:
+#
+#   - With TLS: apply ../kubernetes-tls instead of this file.
+#   - Without TLS, if you trust the pods' network or a service mesh encrypts it: uncomment
+#     STILE_PLAINTEXT below, and give each client STILE_PLAINTEXT=true too.
+#
+# Make the secrets, in the namespace of your choice: for clients, for operators who may
 # force-release locks, for monitoring (read-only, optional), and for the nodes among themselves.
 #
 #   secret() { head -c 24 /dev/urandom | base64 | tr -d '/+='; }
@@ -21,9 +27,6 @@
 # A pod's IP address changes at each restart, so Java clients must not cache it: see
 # "Without Helm" in ../helm/stile/README.md.
 #
-# Without TLS, lock names and secrets are sent in clear text. ../kubernetes-tls turns it
-# on.
-#
 # An upgrade restarts one node at a time, lowest priority first, and waits until it is
 # ready, that is, until it has the whole lock table.
 #
@@ -31,7 +34,8 @@
 # the other pods are ready, and delete its claim and its pod.
 #
 # To change secrets or certificates, change the secret `stile`. Its files reach the pods
-# in a minute or two, and each node reloads them by itself. No client is disconnected.
+# in a minute or two, and each node reloads them by itself. A client that lacks the new
+# secret loses its locks when you remove the old one.
 #
 #   kubectl logs stile-0 --since=5m | grep 'changed file'      # what was reloaded
 #
@@ -150,6 +154,8 @@ spec:
             - --admin-secret-file=/etc/stile/admin
             - --read-secret-file=/etc/stile/read
           env:
+            # Without TLS, uncomment the next line. Whoever can read the network then learns the secrets.
+            # - {name: STILE_PLAINTEXT, value: "true"}
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -158,6 +164,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # For the command stile in `kubectl exec`.
+            - name: STILE_ADMIN_SECRET_FILE
+              value: /etc/stile/admin
             # Slightly below the limit, so that garbage is collected before the pod is killed.
             - name: GOMEMLIMIT
               value: 900MiB

@@ -49,7 +49,7 @@ http:
   port: 5627
   nodePort: 0
 
-# Turning TLS on or off needs a stop of all nodes.
+# Choose either tls.enabled or plaintext. Turning TLS on or off later needs a stop of all nodes.
 tls:
   # With true, also set either existingSecret or certManager.issuerRef.name.
   enabled: false
@@ -66,6 +66,10 @@ tls:
     ipAddresses: []
   # mTLS: clients need a certificate of the CA in ca.crt.
   clientCertificates: false
+
+# Runs without TLS, so whoever can read the pods' network learns the secrets. Choose it if you trust
+# that network, or if a service mesh encrypts it. Clients then need STILE_PLAINTEXT=true.
+plaintext: false
 
 # The end of the Services' full names, for the certificate.
 clusterDomain: cluster.local

@@ -11,12 +11,12 @@ import (
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
-var clientSecret = map[string]string{"STILE_SECRET_FILE": "/secrets/clients"}
+var clientSecret = map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "STILE_PLAINTEXT": "true"}
 
 // install starts three nodes, and clients with the one Service and with the list of nodes.
 func install(t *testing.T, values ...string) *clients {
 	n := newNamespace(t)
-	n.upgrade(append(values, n.imageValues(*image))...)
+	n.upgrade(append(values, n.imageValues(*image), plaintext)...)
 	n.wantCluster(3)
 	return n.startClients(clientSecret, "service=stile", "list="+n.nodes(""))
 }
@@ -90,7 +90,7 @@ func TestWithoutDNS(t *testing.T) {
 	if domain == nil {
 		t.Fatalf("the cluster's domain is not in:\n%s", resolver)
 	}
-	n.upgrade(n.imageValues(*image), "dnsPolicy=None", "dnsConfig.nameservers[0]="+n.get("pod/dns", ".status.podIP"), "dnsConfig.searches[0]="+domain[1])
+	n.upgrade(n.imageValues(*image), plaintext, "dnsPolicy=None", "dnsConfig.nameservers[0]="+n.get("pod/dns", ".status.podIP"), "dnsConfig.searches[0]="+domain[1])
 	n.wantCluster(3)
 	c := n.startClients(clientSecret, "address="+n.get("service/stile", ".spec.clusterIP"))
 	c.during("a rollout while DNS is down", func() {
@@ -162,8 +162,9 @@ func TestUpgradeOfChart(t *testing.T) {
 	n.wantCluster(3)
 	c := n.startClients(clientSecret, "list="+n.nodes(""), "service=stile")
 	secrets := n.get("secret/stile", ".data")
+	n.wantRefusal(n.imageValues(*image), "plaintext=true")
 	c.during("the upgrade from the latest release", func() {
-		n.upgrade(n.imageValues(*image), "existingSecret=stile")
+		n.upgrade(n.imageValues(*image), plaintext, "existingSecret=stile")
 		n.wantCluster(3)
 	})
 	n.kubectl("exec", "stile-1", "--", "stile", "acquire", "through-the-service", "--addrs=stile")
@@ -176,7 +177,7 @@ func TestUpgradeOfChart(t *testing.T) {
 // The guide's steps to rotate a secret, to undo a resize and to enlarge the volumes restart no pod.
 func TestRollbackAndLargerVolumes(t *testing.T) {
 	n := newNamespace(t)
-	n.upgrade(n.imageValues(*image))
+	n.upgrade(n.imageValues(*image), plaintext)
 	n.wantCluster(3)
 	pods := n.get("pods", ".items[*].metadata.uid")
 	n.kubectl("patch", "secret", "stile", `--patch={"stringData": {"read": "`+rand.Text()+`"}}`)

@@ -2,7 +2,9 @@ package kubetest
 
 import (
 	"crypto/rand"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +16,21 @@ func (n namespace) createSecrets() {
 		args = append(args, "--from-literal="+key+"="+rand.Text())
 	}
 	n.kubectl(args...)
+}
+
+// withPlaintext returns a copy of an overlay without TLS, in which STILE_PLAINTEXT is uncommented.
+func (n namespace) withPlaintext(overlay string) string {
+	n.Helper()
+	dir := n.TempDir()
+	for _, name := range []string{"kubernetes", "kubernetes-quorum"} {
+		n.must(os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)))
+	}
+	file := filepath.Join(dir, "kubernetes", "stile.yaml")
+	text, err := os.ReadFile(file)
+	n.must(err)
+	chosen := strings.Replace(string(text), "# - {name: STILE_PLAINTEXT", "- {name: STILE_PLAINTEXT", 1)
+	n.must(os.WriteFile(file, []byte(chosen), 0o600))
+	return filepath.Join(dir, overlay)
 }
 
 func (n namespace) applyOverlay(dir, image string) {
@@ -44,10 +61,11 @@ func TestUpgradeOfManifests(t *testing.T) {
 	n.createSecrets()
 	n.applyOverlay(n.releasedFiles()+"/kubernetes-quorum", *releasedImage)
 	// With the manifests a node's address changes, so the manual asks for a JVM without a cache of names.
-	variables := map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "JAVA_TOOL_OPTIONS": "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"}
+	variables := map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "STILE_PLAINTEXT": "true"}
+	variables["JAVA_TOOL_OPTIONS"] = "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"
 	c := n.startClients(variables, "list="+n.nodes(".stile"))
 	c.during("the upgrade from the latest release", func() {
-		n.applyOverlay("../../kubernetes-quorum", *image)
+		n.applyOverlay(n.withPlaintext("kubernetes-quorum"), *image)
 		n.until(func() error {
 			_, err := n.try("", "kubectl", "exec", "stile-0", "--", "/stiled", "--check", "active")
 			return err
@@ -57,7 +75,7 @@ func TestUpgradeOfManifests(t *testing.T) {
 	// The move to the chart stops all nodes, so only a lock with a long lease outlasts it.
 	n.kubectl("exec", "stile-0", "--", "stile", "acquire", "kept", "--lease=1h", "--secret-file=/etc/stile/clients")
 	n.kubectl("delete", "--kustomize=../../kubernetes-quorum", "--cascade=foreground")
-	n.upgrade(n.imageValues(*image), "existingSecret=stile")
+	n.upgrade(n.imageValues(*image), plaintext, "existingSecret=stile")
 	n.wantCluster(3)
 	keys := n.kubectl("exec", "stile-0", "--", "stile", "keys")
 	if !strings.Contains(keys, "kept") {

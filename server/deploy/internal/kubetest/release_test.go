@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// plaintext is the value that installs the chart without TLS.
+const plaintext = "plaintext=true"
+
 func upgradeArgs(values ...string) []string {
 	args := []string{"upgrade", "stile", chart, "--install", "--reset-then-reuse-values", "--wait"}
 	for _, value := range values {

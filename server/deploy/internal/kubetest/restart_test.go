@@ -28,7 +28,7 @@ func (n namespace) wantHolder(after, token string, flags ...string) {
 
 func TestSyncModeKeepsLocks(t *testing.T) {
 	n := newNamespace(t)
-	n.upgrade(n.imageValues(*image), "mode=sync,replicas=1")
+	n.upgrade(n.imageValues(*image), plaintext, "mode=sync,replicas=1")
 	token := n.kubectl("exec", "stile-0", "--", "stile", "acquire", "kept", "--lease=1h")
 
 	n.wantRefusal("replicas=3", "firstNodeOnly=true")
@@ -53,7 +53,7 @@ func TestUpgradeOfDefaultManifests(t *testing.T) {
 	n.applyOverlay(n.releasedFiles()+"/kubernetes", *releasedImage)
 	token := n.kubectl(append([]string{"exec", "stile-0", "--", "stile", "acquire", "kept", "--lease=1h"}, flags...)...)
 
-	n.applyOverlay("../../kubernetes", *image)
+	n.applyOverlay(n.withPlaintext("kubernetes"), *image)
 	n.wantHolder("the upgrade", token, flags...)
 	n.restartAllPods()
 	n.wantHolder("the restart of all pods", token, flags...)

@@ -12,6 +12,12 @@
 {{- if and (not $tls.enabled) (or $tls.existingSecret $issuer $tls.clientCertificates) -}}
   {{- fail "values under tls are set, but TLS is off: set tls.enabled=true, or remove them" -}}
 {{- end -}}
+{{- if not (or $tls.enabled .Values.plaintext) -}}
+  {{- fail "choose how secrets cross the network: set tls.enabled=true with a certificate, or plaintext=true to send them unencrypted. Running nodes without TLS upgrade with plaintext=true, and their clients need STILE_PLAINTEXT=true" -}}
+{{- end -}}
+{{- if and $tls.enabled .Values.plaintext -}}
+  {{- fail "tls.enabled and plaintext exclude each other: set one of them to false" -}}
+{{- end -}}
 {{- /* Running nodes ignore an invalid accounts file, so the upgrade would succeed, and no pod could start again. */ -}}
 {{- range $account, $rights := .Values.accounts -}}
   {{- if and $rights.certificate (not $tls.clientCertificates) -}}
@@ -37,7 +43,7 @@
     {{- fail "podSecurityContext.runAsUser is 0, so Kubernetes would start no pod: choose another id, or set podSecurityContext.runAsNonRoot=false" -}}
   {{- end -}}
 {{- end -}}
-{{- $owned := "^(listen|listenforward|advertise|admin|http|peers|replication|statedir|stoptimeout|accountsfile|tls.+|.*secretfile)$" -}}
+{{- $owned := "^(listen|listenforward|advertise|admin|http|peers|replication|statedir|stoptimeout|accountsfile|plaintext|tls.+|.*secretfile)$" -}}
 {{- range $setting, $_ := .Values.settings -}}
   {{- if regexMatch $owned (include "stile.plainName" $setting) -}}
     {{- fail (printf "settings.%s is decided by the chart: remove it, and see the chart's own values in `helm show values`" $setting) -}}
@@ -45,7 +51,7 @@
 {{- end -}}
 {{- $ownNames := dict
   "commonLabels" `^(app\.kubernetes\.io/(name|instance|component|managed-by)|helm\.sh/chart)$`
-  "extraEnv" "^(POD_NAME|GOMEMLIMIT|SSL_CERT_FILE|STILE_((ADMIN_)?(ADDRS|SECRET_FILE)|TLS_.*))$"
+  "extraEnv" "^(POD_NAME|GOMEMLIMIT|SSL_CERT_FILE|STILE_((ADMIN_)?(ADDRS|SECRET_FILE)|PLAINTEXT|TLS_.*))$"
   "extraVolumes" "^(state|config|secrets|tls)$"
   "extraContainers" "^stiled$" -}}
 {{- range $value, $pattern := $ownNames -}}

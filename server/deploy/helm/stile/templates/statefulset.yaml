@@ -69,6 +69,9 @@ spec:
             {{- if $hasPeers }}
             - --tls-ca=/etc/stile/tls/ca.crt
             {{- end }}
+            {{- else }}
+            {{- /* Not in the ConfigMap, which a pod with an earlier image would read too, and refuse. */}}
+            - --plaintext
             {{- end }}
             {{- if .Values.tls.clientCertificates }}
             - --tls-client-ca=/etc/stile/tls/ca.crt
@@ -92,6 +95,8 @@ spec:
             - {name: STILE_TLS_KEY, value: /etc/stile/tls/tls.key}
             {{- /* A single node would refuse STILE_TLS_CA, so the CA stands in for those of the system. */}}
             - {name: {{ ternary "STILE_TLS_CA" "SSL_CERT_FILE" $hasPeers }}, value: /etc/stile/tls/ca.crt}
+            {{- else }}
+            - {name: STILE_PLAINTEXT, value: "true"}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
