@@ -150,11 +150,11 @@ func (n *node) copies() map[uint64]copyOf {
 	table := locktable.New(locktable.Config{DefaultLease: defaultLease, MaxLease: n.maxLease(), MaxFinished: 1 << 16, MaxWaitersPerKey: 1 << 16})
 	now := locktable.Time(n.s.now)
 	table.Follow(now)
-	for record := range saved.Records {
+	n.must(saved.Records(func(record *replication.Record) {
 		if record.Kind == replication.TableChange {
 			table.Apply(now, &record.Change)
 		}
-	}
+	}))
 	held := map[uint64]copyOf{}
 	addGrants(held, table, 0)
 	return held

@@ -167,7 +167,7 @@ func (n *node) start() {
 		p.member = p.priority
 	}
 	if p.stores {
-		p.priority.Restore(saved, p.clock)
+		p.n.must(p.priority.Restore(saved, p.clock))
 		s.noteRestored(p)
 		p.store.kick()
 	}

@@ -49,8 +49,17 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 	if err != nil {
 		return err
 	}
-	s.runtime = node.NewRuntime(rc)
+	s.runtime, err = node.NewRuntime(rc)
+	if err != nil {
+		return err
+	}
 	s.atClose(s.runtime.Close)
+	if rc.Saved != nil && rc.Table == nil {
+		err = s.tableHome(store).Remove() // the locks are in memory now
+		if err != nil {
+			return err
+		}
+	}
 	if cfg.Self < 0 {
 		return s.awaitActive()
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"iter"
 	"log/slog"
 	"time"
 
@@ -14,15 +13,15 @@ type Saved struct {
 	Position replication.Position // zero if it had no table
 	Note     Note
 
-	// Records has the rows and the changes of the table, with their times as of the last write.
-	Records iter.Seq[*replication.Record]
+	// Records reads the rows and the changes of the table, with their times as of the last write.
+	Records func(each func(*replication.Record)) error
 	// DownFor is the time since that write. It is negative if that is unknown.
 	DownFor time.Duration
 }
 
 // Restore makes a saved table that of the node (sync-mode.md 5). It comes before the first Tick. A large table takes a
-// while, so the node's time begins with a reading of the clock afterwards.
-func (m *Member) Restore(saved *Saved, clock func() Time) {
+// while, so the node's time begins with a reading of the clock afterwards. After an error the member must not be used.
+func (m *Member) Restore(saved *Saved, clock func() Time) error {
 	note := saved.Note
 	m.gaps = note.Gaps
 	m.epochs.know(note.Epoch) // the epoch file may be gone
@@ -35,30 +34,36 @@ func (m *Member) Restore(saved *Saved, clock func() Time) {
 	}
 	if saved.Position != (replication.Position{}) {
 		m.epochs.know(saved.Position.Term)
-		m.epochs.know(m.replica.restore(saved))
+		highest, err := m.replica.restore(saved)
+		if err != nil {
+			return err
+		}
+		m.epochs.know(highest)
 		locks := 0
 		m.replica.each(func(s *locktable.Shard) { locks += s.Grants() })
 		m.log(slog.LevelInfo, "read the stored lock table", slog.Int("locks", locks), slog.String("position", saved.Position.String()))
 	}
 	m.begin(clock())
+	return nil
 }
 
 // isRestored reports whether the table is still the one from the disk.
 func (m *Member) isRestored() bool { return m.replica != nil && m.replica.restored }
 
 // restore returns the highest epoch of the records.
-func (r *replica) restore(saved *Saved) (epoch replication.Epoch) {
+func (r *replica) restore(saved *Saved) (epoch replication.Epoch, err error) {
 	r.stoodStillUntil = r.table.Now()
 	s := sink{r, &epoch}
 	s.Stage()
-	for rec := range saved.Records {
-		s.StageApply(rec)
+	err = saved.Records(s.StageApply)
+	if err != nil {
+		return epoch, err
 	}
 	s.installStaged()
 	r.restored = true
 	r.receiver = replication.NewReceiver(saved.Position)
 	r.log = replication.NewLogAt(saved.Position, replication.Position{}, r.keepLog)
-	return epoch
+	return epoch, nil
 }
 
 // standStill keeps the leases of a restored table from running, because nobody can renew them yet.

@@ -113,8 +113,8 @@ func (l *Loop) Clock() func() time.Duration { return l.cfg.Clock }
 // Mesh has the links with the peers.
 func (l *Loop) Mesh() *transport.Mesh { return l.mesh }
 
-// Start makes the member, and runs the loop. admission is that of the node.
-func (l *Loop) Start(node Node, admission *admit.Node) {
+// Start makes the member, and runs the loop. admission is that of the node. It fails if the saved table can't be read.
+func (l *Loop) Start(node Node, admission *admit.Node) error {
 	l.node, l.admission = node, admission
 	now := l.cfg.Clock()
 	env := environment{Mesh: l.mesh, Node: node, loop: l}
@@ -122,7 +122,11 @@ func (l *Loop) Start(node Node, admission *admit.Node) {
 		l.startQuorum(env, now)
 		l.member = l.quorum
 	} else {
-		l.startPriority(env, now)
+		err := l.startPriority(env, now)
+		if err != nil {
+			l.mesh.Close()
+			return err
+		}
 		l.member = l.priority
 	}
 	l.passOnVersion()
@@ -131,6 +135,7 @@ func (l *Loop) Start(node Node, admission *admit.Node) {
 	l.passOnRole()
 	l.startTableWriter()
 	go l.run()
+	return nil
 }
 
 func (l *Loop) memberConfig() cluster.Config {

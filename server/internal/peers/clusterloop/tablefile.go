@@ -13,19 +13,19 @@ const peerWait = 30 * time.Second
 func BootClock() time.Duration { return clock() }
 
 // startPriority makes the member of a node that decides without a majority.
-func (l *Loop) startPriority(env environment, now time.Duration) {
+func (l *Loop) startPriority(env environment, now time.Duration) error {
 	cfg, table := l.memberConfig(), l.cfg.Table
 	if table != nil {
 		cfg.Disk, cfg.PeerWait = table, peerWait
 	}
 	l.priority = cluster.New(cfg, env, env, now)
-	if l.cfg.Saved != nil {
-		l.priority.Restore(l.cfg.Saved, l.cfg.Clock)
-		l.cfg.Saved = nil // it has all records
-	}
 	if table != nil {
 		table.Attach(l.node, table.Kick)
 	}
+	if l.cfg.Saved == nil {
+		return nil
+	}
+	return l.priority.Restore(l.cfg.Saved, l.cfg.Clock)
 }
 
 // startTableWriter comes when the loop is about to run.

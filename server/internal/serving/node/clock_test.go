@@ -57,7 +57,7 @@ func TestClocksThatDiffer(t *testing.T) {
 					t.Fatal(err)
 				}
 				stores[id] = store
-				h = NewRuntime(RuntimeConfig{
+				h = newRuntime(t, RuntimeConfig{
 					Config: with(func(c *config.Config) {
 						c.PeerList, c.Self, c.Heartbeat, c.FailbackDelay = list, id, 100*time.Millisecond, config.FailbackManual
 					}),

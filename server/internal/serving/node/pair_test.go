@@ -66,12 +66,21 @@ func startOnDisk(t *testing.T, cfg *config.Config, l net.Listener) *Runtime {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rt := NewRuntime(rc)
+	rt := newRuntime(t, rc)
 	go rt.Node().Serve(l)
 	t.Cleanup(func() {
 		rt.Node().Shutdown(context.Background())
 		rt.Close()
 		store.Close()
 	})
+	return rt
+}
+
+func newRuntime(t testing.TB, rc RuntimeConfig) *Runtime {
+	t.Helper()
+	rt, err := NewRuntime(rc)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return rt
 }

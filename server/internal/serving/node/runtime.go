@@ -59,7 +59,7 @@ type Runtime struct {
 }
 
 // NewRuntime starts a node. It serves no connection until Node().Serve is called.
-func NewRuntime(cfg RuntimeConfig) *Runtime {
+func NewRuntime(cfg RuntimeConfig) (*Runtime, error) {
 	loop := newLoop(cfg)
 	n := New(Config{
 		Config: loop.Settings(), Tokens: loop.NextToken, Cluster: clusterOf(loop, cfg.Quorum != nil),
@@ -67,11 +67,14 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	})
 	rt := &Runtime{node: n, loop: loop}
 	n.forwarder = rt.newForwarder()
-	loop.Start(nodeInLoop{Table: n.Table(), events: cfg.History, wall: cfg.Wall, memory: cfg.Memory}, n.admit)
+	err := loop.Start(nodeInLoop{Table: n.Table(), events: cfg.History, wall: cfg.Wall, memory: cfg.Memory}, n.admit)
+	if err != nil {
+		return nil, err
+	}
 	if cfg.Memory > 0 {
 		go n.watchMemory(cfg.Memory, loop.Halting())
 	}
-	return rt
+	return rt, nil
 }
 
 func newLoop(cfg RuntimeConfig) *clusterloop.Loop {

@@ -63,7 +63,7 @@ func TestPeersThatAskForOtherSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 		log := slog.New(slog.NewTextHandler(&logs[id], nil))
-		h := NewRuntime(RuntimeConfig{
+		h := newRuntime(t, RuntimeConfig{
 			Config: with(func(c *config.Config) {
 				c.PeerList, c.Self, c.FailureTimeout = list, id, 5*time.Second
 				c.Secrets, c.ClusterSecret = secrets.NewSet(clients...), secrets.NewSet([]byte("of the cluster"))

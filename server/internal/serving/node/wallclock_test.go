@@ -33,7 +33,7 @@ func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rt := NewRuntime(rc)
+			rt := newRuntime(t, rc)
 			defer func() { _ = rt.Shutdown(context.Background()) }()
 			waitFor(t, "an epoch", func() bool { return rt.Epoch() > 0 })
 			for _, by := range []time.Duration{0, time.Hour, 57 * 365 * 24 * time.Hour, 0} {

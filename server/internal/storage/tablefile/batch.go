@@ -104,6 +104,19 @@ func endSection(b []byte, start int) []byte {
 
 // decodeBatch checks all of a batch, also its records. The result refers to b.
 func decodeBatch(b []byte) (batch, error) {
+	d, err := splitBatch(b)
+	if err != nil {
+		return batch{}, err
+	}
+	err = checkSections(d.sections)
+	if err != nil {
+		return batch{}, fmt.Errorf("%w: %w", errMalformed, err)
+	}
+	return d, nil
+}
+
+// splitBatch is decodeBatch without a look at the sections.
+func splitBatch(b []byte) (batch, error) {
 	if len(b) > 0 && b[0] > format {
 		return batch{}, ErrLater
 	}
@@ -119,9 +132,6 @@ func decodeBatch(b []byte) (batch, error) {
 		var length int
 		length, err = binary.Decode(d.sections, order, &d.note)
 		d.sections = d.sections[length:]
-	}
-	if err == nil {
-		err = checkSections(d.sections)
 	}
 	if err != nil {
 		return batch{}, fmt.Errorf("%w: %w", errMalformed, err)
@@ -141,6 +151,14 @@ func nextSection(b []byte) (kind byte, records, rest []byte, err error) {
 		return 0, nil, nil, errSection
 	}
 	return kind, rest[:length], rest[length:], nil
+}
+
+// eachSection yields the sections with their kinds, up to one that is malformed.
+func (b *batch) eachSection(yield func(kind byte, records []byte) bool) {
+	kind, records, rest, err := nextSection(b.sections)
+	for err == nil && yield(kind, records) {
+		kind, records, rest, err = nextSection(rest)
+	}
 }
 
 func checkSections(b []byte) (err error) {

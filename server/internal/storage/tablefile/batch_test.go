@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
 )
@@ -40,10 +41,15 @@ func FuzzLoad(f *testing.F) {
 		if l.check() != nil {
 			return
 		}
-		for rec := range l.saved(1, time.Hour).Records {
+		again := func(each func([]byte)) error {
+			each(first)
+			each(second)
+			return nil
+		}
+		must(t, l.saved(again, 1, time.Hour).Records(func(rec *replication.Record) {
 			if rec.Kind == 0 || rec.Change.Lease < 0 {
 				t.Fatalf("the record %+v", rec)
 			}
-		}
+		}))
 	})
 }

@@ -154,6 +154,20 @@ func TestMissingSnapshotIsDamage(t *testing.T) {
 	}
 }
 
+func TestFilesThatShrinkBeforeTheirRecordsAreReadGiveAnError(t *testing.T) {
+	r := newRig(t)
+	r.grantMany(0, 10)
+	r.settle()
+	_, saved, err := Open(r.config())
+	must(t, err)
+	name := r.segments()[0]
+	r.disk.Cut(name, len(r.disk.Files()[name])-1)
+	err = saved.Records(func(*replication.Record) {})
+	if !errors.Is(err, errChanged) {
+		t.Errorf("a part of the table was read as the whole: %v", err)
+	}
+}
+
 func TestFilesThatVanishAreWrittenAgain(t *testing.T) {
 	r := newRig(t)
 	r.grantMany(0, 10)

@@ -86,7 +86,7 @@ var ErrDamaged = errors.New("it has lost data")
 
 var errCutShort = errors.New("it ends before its last write")
 
-// Open reads the files, or begins them. The File does nothing before Attach.
+// Open reads the files, or begins them. The File does nothing before Attach, and the saved records are to be read before its first Write.
 func Open(cfg Config) (*File, *cluster.Saved, error) {
 	cfg.Unit = cmp.Or(cfg.Unit, 1<<10)
 	l := new(loader)
@@ -95,12 +95,12 @@ func Open(cfg Config) (*File, *cluster.Saved, error) {
 		return nil, nil, err
 	}
 	f := &File{cfg: cfg, wal: log, noteDue: true, flushAt: never, inbox: inbox{wake: func() {}}}
-	saved := l.saved(cfg.Boot, cfg.Clock())
-	whole := l.table != nil
-	f.composer = composer{whole: whole, hadTable: whole, position: saved.Position, clock: l.last.clock, note: saved.Note}
-	f.composer.sizes.load(l)
+	saved := l.saved(readerOf(cfg.FS), cfg.Boot, cfg.Clock())
+	whole, table := l.table != nil, l.whole()
+	f.composer = composer{whole: whole, hadTable: whole, position: saved.Position, clock: table.header.clock, note: saved.Note}
+	f.composer.sizes = tableSize{last: table.rows, since: table.changes}
 	f.note = saved.Note
-	f.space.used = l.bytes
+	f.space.used = table.bytes
 	f.written.position = saved.Position
 	f.state.Written, f.state.Flushed = saved.Position, saved.Position
 	return f, saved, nil

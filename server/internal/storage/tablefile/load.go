@@ -1,32 +1,37 @@
 package tablefile
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
-// loader finds the batches of the last whole table: its snapshot, and the changes since.
+// loader finds the batches of the last whole table: its snapshot, and the changes since. They may take several times
+// the table's memory, so it keeps none of them, and reads them again for their records.
 type loader struct {
-	table    []part
-	snapshot []part // of one that has not ended yet
-	last     header // of the last batch of the table
+	batches  int     // so far
+	table    *extent // nil: there is none
+	snapshot *extent // that has not ended yet; nil: there is none
 
 	note     storedNote
 	uptime   time.Duration // of the last batch
 	hadTable bool
-	bytes    int64 // since the table's snapshot began
 	err      error
 }
 
-// part is a batch as a part of a table.
-type part struct {
-	sections []byte
-	clock    time.Duration
-	withRows bool // false: its rows are those of a later snapshot
+// extent says which batches make a table. They are counted from 1.
+type extent struct {
+	first, endOfSnapshot int
+	last                 int
+	header               header // of the last one
+
+	rows, changes replication.RowCount
+	bytes         int64
 }
 
 var errNoSnapshot = errors.New("the file with its last snapshot is missing")
@@ -41,35 +46,60 @@ func (l *loader) add(data []byte) {
 	if l.err != nil {
 		return
 	}
-	l.uptime, l.bytes = b.uptime, l.bytes+int64(len(data))
+	l.batches++
+	l.uptime = b.uptime
 	l.hadTable = l.hadTable || b.flags&(hadTable|continues) != 0
 	if b.flags&hasNote != 0 {
 		l.note = b.note
 	}
+	if l.table != nil {
+		l.table.bytes += int64(len(data))
+	}
 	if b.flags&continues != 0 && l.table != nil {
-		l.table, l.last = appendPart(l.table, part{b.sections, b.clock, false}), b.header
+		l.table.extend(l.batches, &b, false)
 	}
 	if b.flags&begins != 0 {
-		l.snapshot = []part{}
+		l.snapshot = &extent{first: l.batches}
 	}
 	if b.flags&inSnapshot == 0 || l.snapshot == nil {
 		return
 	}
-	l.snapshot = appendPart(l.snapshot, part{b.sections, b.clock, true})
+	l.snapshot.extend(l.batches, &b, true)
+	l.snapshot.bytes += int64(len(data))
 	if b.flags&ends != 0 {
-		l.table, l.snapshot, l.last = l.snapshot, nil, b.header
-		l.bytes = 0
-		for _, p := range l.table {
-			l.bytes += int64(len(p.sections))
+		l.snapshot.endOfSnapshot = l.batches
+		l.table, l.snapshot = l.snapshot, nil
+	}
+}
+
+// extend adds a batch. Without withRows, its rows are those of a later snapshot.
+func (e *extent) extend(number int, b *batch, withRows bool) {
+	e.last, e.header = number, b.header
+	for kind, records := range b.eachSection {
+		switch {
+		case kind == changesSection:
+			e.changes.Add(records)
+		case withRows:
+			e.rows.Add(records)
 		}
 	}
 }
 
-func appendPart(parts []part, p part) []part {
-	if len(p.sections) == 0 {
-		return parts
+// has reports whether a batch belongs to the table, and whether its rows do.
+func (e *extent) has(number int, f flags) (changes, rows bool) {
+	if number <= e.endOfSnapshot {
+		isPart := number >= e.first && f&inSnapshot != 0
+		return isPart, isPart
 	}
-	return append(parts, p)
+	return number <= e.last && f&continues != 0, false
+}
+
+// whole is the table, or an empty extent.
+func (l *loader) whole() extent {
+	if l.table == nil {
+		return extent{}
+	}
+	return *l.table
 }
 
 // check follows the last add.
@@ -80,12 +110,21 @@ func (l *loader) check() error {
 	return l.err
 }
 
+// batchReader passes the batches of the files to a function, in order.
+type batchReader func(each func(data []byte)) error
+
+// readerOf reads the files as they are when it is called.
+func readerOf(fs wal.FS) batchReader {
+	return func(each func([]byte)) error { return wal.Read(fs, each) }
+}
+
 // saved returns the table. The boot clock of the boot shows now.
-func (l *loader) saved(boot uint64, now time.Duration) *cluster.Saved {
-	n := l.note
+func (l *loader) saved(read batchReader, boot uint64, now time.Duration) *cluster.Saved {
+	n, table := l.note, l.whole()
 	s := &cluster.Saved{
-		Position: l.last.position, Records: l.records, DownFor: -1,
-		Note: cluster.Note{Epoch: n.Epoch, Term: n.Term, Awaited: n.Awaited, Sole: n.Sole, Gaps: n.Gaps},
+		Position: table.header.position, DownFor: -1,
+		Note:    cluster.Note{Epoch: n.Epoch, Term: n.Term, Awaited: n.Awaited, Sole: n.Sole, Gaps: n.Gaps},
+		Records: func(each func(*replication.Record)) error { return table.records(read, each) },
 	}
 	if boot != 0 && boot == n.Boot {
 		s.DownFor = now - l.uptime
@@ -93,33 +132,40 @@ func (l *loader) saved(boot uint64, now time.Duration) *cluster.Saved {
 	return s
 }
 
-// sections yields the sections of the table, each with its kind and with its age at the last write.
-func (l *loader) sections(yield func(kind byte, records []byte, age time.Duration) bool) {
-	for _, p := range l.table {
-		for rest := p.sections; len(rest) > 0; {
-			var kind byte
-			var records []byte
-			kind, records, rest, _ = nextSection(rest) // decodeBatch has checked it
-			if (kind == changesSection || p.withRows) && !yield(kind, records, max(0, l.last.clock-p.clock)) {
-				return
-			}
-		}
-	}
-}
+var errChanged = errors.New("its files have changed while they were read")
 
 // records is cluster.Saved.Records.
-func (l *loader) records(yield func(*replication.Record) bool) {
+func (e *extent) records(read batchReader, each func(*replication.Record)) error {
+	var number int
+	var last header
+	var failure error
 	var rec replication.Record
-	l.sections(func(_ byte, records []byte, age time.Duration) bool {
-		for len(records) > 0 {
-			records, _ = replication.DecodeRecord(records, &rec) // likewise
-			backdate(&rec.Change, age)
-			if !yield(&rec) {
-				return false
+	err := read(func(data []byte) {
+		number++
+		if failure != nil || number < e.first || number > e.last {
+			return
+		}
+		var b batch
+		b, failure = splitBatch(data)
+		last = b.header
+		hasChanges, hasRows := e.has(number, b.flags)
+		age := max(0, e.header.clock-b.clock)
+		for kind, records := range b.eachSection {
+			isWanted := kind == changesSection && hasChanges || hasRows
+			for isWanted && len(records) > 0 {
+				records, failure = replication.DecodeRecord(records, &rec)
+				if failure != nil {
+					return
+				}
+				backdate(&rec.Change, age)
+				each(&rec)
 			}
 		}
-		return true
 	})
+	if err == nil && failure == nil && (number < e.last || last != e.header) {
+		return errChanged
+	}
+	return cmp.Or(err, failure)
 }
 
 // backdate gives a change the times that it has after a while.

@@ -64,11 +64,18 @@ func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) 
 	if err != nil {
 		return nil, nil, h.explain(err)
 	}
-	return newWriter(file, files), saved, nil
+	return newWriter(file, files), h.withExplanations(saved), nil
 }
 
-// Read returns the table for a node in another mode, nil if there is none. That node calls Remove next, because its
-// changes would make the files stale.
+// withExplanations has the errors of reading the records say what to do.
+func (h Home) withExplanations(saved *cluster.Saved) *cluster.Saved {
+	read := saved.Records
+	saved.Records = func(each func(*replication.Record)) error { return h.explain(asDamage(read(each))) }
+	return saved
+}
+
+// Read returns the table for a node in another mode, nil if there is none. That node calls Remove when it has read
+// the records, because its changes would make the files stale.
 func (h Home) Read() (*cluster.Saved, error) {
 	if !Exists(h.StateDir) {
 		return nil, nil
@@ -76,12 +83,12 @@ func (h Home) Read() (*cluster.Saved, error) {
 	if h.isStale() {
 		return nil, h.explain(h.removeStale())
 	}
-	l := new(loader)
-	log, err := openLog(dirIn(h.StateDir), l)
+	files, l := dirIn(h.StateDir), new(loader)
+	log, err := openLog(files, l)
 	if err != nil {
 		return nil, h.explain(err)
 	}
-	return l.saved(0, 0), h.explain(log.Close())
+	return h.withExplanations(l.saved(readerOf(files), 0, 0)), h.explain(log.Close())
 }
 
 // Remove removes the files.
@@ -108,15 +115,15 @@ func (h Home) explain(err error) error {
 }
 
 // CountLocks returns how many locks, permits and records a table has.
-func CountLocks(saved *cluster.Saved) int {
+func CountLocks(saved *cluster.Saved) (int, error) {
 	table := locktable.New(locktable.Config{MaxFinished: 1, MaxWaitersPerKey: 1})
 	table.Follow(0)
-	for rec := range saved.Records {
+	err := saved.Records(func(rec *replication.Record) {
 		if rec.Kind == replication.TableChange {
 			table.Apply(0, &rec.Change)
 		}
-	}
-	return table.Grants()
+	})
+	return table.Grants(), err
 }
 
 // Discard moves the table of a stopped node into a new directory, and returns that directory.

@@ -83,9 +83,7 @@ func (r *rig) start() *cluster.Saved {
 	r.file, r.log, r.held = file, nil, map[string]uint64{}
 	file.Attach(r, func() {})
 	r.clearTable()
-	for rec := range saved.Records {
-		r.apply(&rec.Change)
-	}
+	must(r.t, saved.Records(func(rec *replication.Record) { r.apply(&rec.Change) }))
 	return saved
 }
 

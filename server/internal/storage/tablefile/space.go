@@ -49,17 +49,6 @@ func (t *tableSize) endSnapshot() {
 	t.since = replication.RowCount{Rows: t.since.Rows - t.before.Rows, Bytes: t.since.Bytes - t.before.Bytes}
 }
 
-func (t *tableSize) load(l *loader) {
-	l.sections(func(kind byte, records []byte, _ time.Duration) bool {
-		if kind == rowsSection {
-			t.last.Add(records)
-		} else {
-			t.since.Add(records)
-		}
-		return true
-	})
-}
-
 // usualRow is the length of a row of a table that came from another node, before any was written.
 const usualRow = 64
 

@@ -7,15 +7,16 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 func leaseIn(t *testing.T, saved *cluster.Saved) (lease time.Duration) {
 	t.Helper()
-	for rec := range saved.Records {
+	must(t, saved.Records(func(rec *replication.Record) {
 		if rec.Change.Kind == locktable.GrantMade {
 			lease = rec.Change.Lease
 		}
-	}
+	}))
 	return lease
 }
 
