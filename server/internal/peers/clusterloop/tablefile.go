@@ -63,5 +63,11 @@ func (l *Loop) tick(now time.Duration) {
 // Flush asks for a flush of the stored table, because an answer waits for it. It does not block.
 func (l *Loop) Flush() { l.cfg.Table.Flush() }
 
+// Write is KickAll for a caller that may wait for the disk, because an answer waits for the write.
+func (l *Loop) Write() {
+	l.member.KickAll()
+	l.cfg.Table.WriteNow()
+}
+
 // Stores reports whether the node has its table in files of sync mode.
 func (l *Loop) Stores() bool { return l.cfg.Table != nil }

@@ -160,6 +160,17 @@ func (o *outbound) committed() int {
 	}
 }
 
+// writeReleases has the reader store the releases that it has handled. If the disk hangs, so does this reader, but all
+// its later answers would wait for the disk anyway.
+func (c *conn) writeReleases() {
+	hasReleased := c.hasReleased
+	c.hasReleased = false
+	if hasReleased && c.toFlush.logGrew != nil && c.n.cfg.Cluster.Write != nil {
+		c.toFlush.logGrew = nil
+		c.n.cfg.Cluster.Write()
+	}
+}
+
 // awaitsCommit reports whether answers wait for other nodes.
 func (o *outbound) awaitsCommit() bool {
 	o.mu.Lock()

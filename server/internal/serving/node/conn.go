@@ -30,11 +30,12 @@ type conn struct {
 	out     outbound
 
 	// Only the reader uses these.
-	in      input
-	req     admit.Request // its Owner stays from one request to the next, and is nil before a hello
-	toFlush toFlush
-	turn    turn
-	delayed bool // since the last read, a request was held back or postponed
+	in          input
+	req         admit.Request // its Owner stays from one request to the next, and is nil before a hello
+	toFlush     toFlush
+	turn        turn
+	delayed     bool // since the last read, a request was held back or postponed
+	hasReleased bool // likewise, a release has succeeded
 	// tunneled is the client that another node passes on through this connection. It gets the slot next.
 	tunneled net.Conn
 

@@ -77,6 +77,8 @@ type Cluster struct {
 	HoldFor time.Duration
 	// Kick is called when the log has grown. It must not block.
 	Kick func()
+	// Write replaces Kick after a release, and may wait for the disk. It is nil unless the table is stored.
+	Write func()
 	// IsPeer reports whether the first line of a connection, without its line end, is
 	// another node's. It is asked about lines that begin with "N ".
 	IsPeer func(line []byte) bool
@@ -258,7 +260,10 @@ func (n *Node) Shutdown(ctx context.Context) error {
 			return nil // both channels were ready, and no connection is left to reset
 		}
 		n.slots.each((*conn).cut)
-		<-closed
+		select {
+		case <-closed:
+		case <-time.After(lastCommitWithin): // a reader waits for a disk that hangs
+		}
 		return ctx.Err()
 	}
 }

@@ -53,6 +53,7 @@ func (c *conn) read() (graceful bool) {
 	// the input may have come with the data, and a half-closed connection would hang.
 	for {
 		next := c.readOnce()
+		c.writeReleases()
 		// This comes before the next read, which may find that the client has closed its
 		// sending half: the kernel has the grants then.
 		c.toFlush.flush()

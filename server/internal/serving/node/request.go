@@ -119,6 +119,7 @@ func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 	var buf []byte
 	if r.Op == protocol.OpRelease && code == 0 {
 		buf = c.out.openForRelease(sh.pos, r.Token)
+		c.hasReleased = true
 	} else {
 		buf = c.out.open(sh.answerPos(code))
 	}

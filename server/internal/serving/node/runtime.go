@@ -97,7 +97,7 @@ func clusterOf(loop *clusterloop.Loop, quorum bool) *Cluster {
 		Clock:  loop.Clock(), PauseLimit: cfg.Heartbeat,
 	}
 	if loop.Stores() {
-		c.Flush = loop.Flush
+		c.Flush, c.Write = loop.Flush, loop.Write
 	}
 	return c
 }

@@ -15,6 +15,6 @@
 //
 //   - dir.go: the files in the state directory
 //   - open.go: opening them, or setting them aside, at a start
-//   - writer.go: the goroutines that write and flush
+//   - writer.go: who writes and flushes
 //   - boot_*.go: telling one boot of the machine from another
 package tablefile

@@ -264,7 +264,14 @@ type Flush struct {
 	hasChanges bool // and not only the time
 }
 
-// BeginFlush follows each Write. If a flush is due, the caller calls its Wait, and then EndFlush.
+func (f *File) isFlushDue(now time.Duration) bool {
+	if f.flushing || !f.isUsable() {
+		return false
+	}
+	return f.flushNow || now >= f.flushAt || f.written.endsSnapshot || f.wal.Unsynced() >= mostUnflushed
+}
+
+// BeginFlush follows a Write. If a flush is due, the caller calls its Wait, and then EndFlush.
 func (f *File) BeginFlush() (flush Flush, due bool) {
 	if f.flushing || !f.isUsable() {
 		return Flush{}, false
@@ -275,8 +282,7 @@ func (f *File) BeginFlush() (flush Flush, due bool) {
 		return Flush{}, false
 	}
 	now := f.cfg.Clock()
-	urgent := f.flushNow || f.written.endsSnapshot || f.wal.Unsynced() >= mostUnflushed
-	if !urgent && now < f.flushAt {
+	if !f.isFlushDue(now) {
 		return Flush{}, false
 	}
 	flush = Flush{f.wal.BeginSync(), f.written, f.flushAt != never}

@@ -9,17 +9,17 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
-// Writer runs a File with two goroutines. While one waits for a flush, the other one writes, so that the answer to a
-// release doesn't wait for the flush of a grant.
+// Writer runs a File with a goroutine that writes and flushes. Others can write beside it with WriteNow.
 type Writer struct {
 	*File
 	files *dir
 
 	kicked chan struct{}
 
-	mu      sync.Mutex // held while a goroutine uses the File
-	timer   *time.Timer
-	armedAt time.Duration
+	mu         sync.Mutex // held while a goroutine uses the File
+	progressed func()     // nil unless Run works
+	timer      *time.Timer
+	armedAt    time.Duration
 }
 
 func newWriter(file *File, files *dir) *Writer {
@@ -34,15 +34,41 @@ func (w *Writer) Kick() {
 	}
 }
 
+// WriteNow is Kick for a caller that may wait for the disk. The caller writes the changes itself if it can, which is
+// quicker than waking the goroutine, and doesn't wait for a flush that is under way.
+func (w *Writer) WriteNow() {
+	if !w.mu.TryLock() {
+		w.Kick()
+		return
+	}
+	progressed := w.progressed
+	if progressed == nil || !w.isUsable() {
+		w.mu.Unlock()
+		w.Kick()
+		return
+	}
+	more := w.Write()
+	if more || w.isFlushDue(w.cfg.Clock()) {
+		w.Kick()
+	}
+	w.arm()
+	w.mu.Unlock()
+	progressed()
+}
+
 // Run works until quit is closed, and then closes the files. progressed is called when the State may have changed.
 func (w *Writer) Run(quit <-chan struct{}, progressed func()) {
-	w.timer = time.AfterFunc(0, w.Kick)
-	defer w.timer.Stop()
-	var all sync.WaitGroup
-	all.Go(func() { w.work(quit, progressed) })
-	all.Go(func() { w.work(quit, progressed) })
-	all.Go(func() { w.syncMark(quit) })
-	all.Wait()
+	w.mu.Lock()
+	w.timer, w.progressed = time.AfterFunc(0, w.Kick), progressed
+	w.mu.Unlock()
+	var mark sync.WaitGroup
+	mark.Go(func() { w.syncMark(quit) })
+	w.work(quit, progressed)
+	mark.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.progressed = nil
+	w.timer.Stop()
 	err := w.Close()
 	if err != nil {
 		w.cfg.Logger.Error("the lock table can't be closed", slog.Any("error", err))
