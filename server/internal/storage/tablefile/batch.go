@@ -102,21 +102,8 @@ func endSection(b []byte, start int) []byte {
 	return b
 }
 
-// decodeBatch checks all of a batch, also its records. The result refers to b.
+// decodeBatch checks all of a batch but its records. The result refers to b.
 func decodeBatch(b []byte) (batch, error) {
-	d, err := splitBatch(b)
-	if err != nil {
-		return batch{}, err
-	}
-	err = checkSections(d.sections)
-	if err != nil {
-		return batch{}, fmt.Errorf("%w: %w", errMalformed, err)
-	}
-	return d, nil
-}
-
-// splitBatch is decodeBatch without a look at the sections.
-func splitBatch(b []byte) (batch, error) {
 	if len(b) > 0 && b[0] > format {
 		return batch{}, ErrLater
 	}
@@ -132,6 +119,9 @@ func splitBatch(b []byte) (batch, error) {
 		var length int
 		length, err = binary.Decode(d.sections, order, &d.note)
 		d.sections = d.sections[length:]
+	}
+	for rest := d.sections; len(rest) > 0 && err == nil; {
+		_, _, rest, err = nextSection(rest)
 	}
 	if err != nil {
 		return batch{}, fmt.Errorf("%w: %w", errMalformed, err)
@@ -153,22 +143,10 @@ func nextSection(b []byte) (kind byte, records, rest []byte, err error) {
 	return kind, rest[:length], rest[length:], nil
 }
 
-// eachSection yields the sections with their kinds, up to one that is malformed.
+// eachSection yields the sections with their kinds.
 func (b *batch) eachSection(yield func(kind byte, records []byte) bool) {
 	kind, records, rest, err := nextSection(b.sections)
 	for err == nil && yield(kind, records) {
 		kind, records, rest, err = nextSection(rest)
 	}
-}
-
-func checkSections(b []byte) (err error) {
-	var rec replication.Record
-	for len(b) > 0 && err == nil {
-		var records []byte
-		_, records, b, err = nextSection(b)
-		for len(records) > 0 && err == nil {
-			records, err = replication.DecodeRecord(records, &rec)
-		}
-	}
-	return err
 }

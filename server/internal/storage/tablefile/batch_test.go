@@ -46,10 +46,13 @@ func FuzzLoad(f *testing.F) {
 			each(second)
 			return nil
 		}
-		must(t, l.saved(again, 1, time.Hour).Records(func(rec *replication.Record) {
+		err := l.saved(again, 1, time.Hour).Records(func(rec *replication.Record) {
 			if rec.Kind == 0 || rec.Change.Lease < 0 {
 				t.Fatalf("the record %+v", rec)
 			}
-		}))
+		})
+		if err != nil && !errors.Is(err, errMalformed) {
+			t.Fatal(err)
+		}
 	})
 }

@@ -3,6 +3,7 @@ package tablefile
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
@@ -146,7 +147,7 @@ func (e *extent) records(read batchReader, each func(*replication.Record)) error
 			return
 		}
 		var b batch
-		b, failure = splitBatch(data)
+		b, failure = decodeBatch(data)
 		last = b.header
 		hasChanges, hasRows := e.has(number, b.flags)
 		age := max(0, e.header.clock-b.clock)
@@ -155,6 +156,7 @@ func (e *extent) records(read batchReader, each func(*replication.Record)) error
 			for isWanted && len(records) > 0 {
 				records, failure = replication.DecodeRecord(records, &rec)
 				if failure != nil {
+					failure = fmt.Errorf("%w: %w", errMalformed, failure)
 					return
 				}
 				backdate(&rec.Change, age)
