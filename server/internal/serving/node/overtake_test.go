@@ -2,6 +2,8 @@ package node
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -81,6 +83,22 @@ func TestUnplacedGrantOfABrokenConnectionIsUndone(t *testing.T) {
 		time.Sleep(halfClosedFor + 2*time.Second)
 		if held := n.Status().Held; held != 1 {
 			t.Errorf("%d locks are held, want only the old one", held)
+		}
+	})
+}
+
+func TestReaderThatWaitsForTheDiskDoesNotHoldUpTheStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _, c := holderOfAStoringNode(t)
+		disk := make(chan struct{})
+		defer close(disk)
+		n.cfg.Cluster.Write = func() { <-disk }
+		c.say("R old 1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := n.Shutdown(ctx)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the stop ended with %v", err)
 		}
 	})
 }
