@@ -187,9 +187,11 @@ func TestActiveNodeWithABadDiskHandsOff(t *testing.T) {
 			c.start(2)
 			c.awaitInSync(1, 2)
 			s := keepSome(t, c.answer)
+			holder := c.withAdmin(0).dial()
+			token := holder.acquire("unconfirmed", "3600")
 			fault, resume := bad(t)
 			disk.set(fault)
-			c.withAdmin(0).dial().send("A unconfirmed -1 1")
+			holder.send("R unconfirmed %d\nA unconfirmed -1 1", token) // the reader of a release uses the disk itself
 			c.wantHandoff(s)
 
 			disk.mend()
