@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -144,7 +143,7 @@ func Discard(stateDir string) (kept string, err error) {
 		return "", err
 	}
 	for _, name := range names {
-		err = os.Rename(files.path(name), filepath.Join(kept, name))
+		err = disk.Rename(files.path(name), filepath.Join(kept, name))
 		if err != nil {
 			return "", err
 		}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -143,4 +144,21 @@ func TestRootWritesToAPipeByItsDescriptor(t *testing.T) {
 	f, err := Create(s.private+"/stdout", os.O_WRONLY|os.O_APPEND, 0o600)
 	s.must(err)
 	s.must(f.Close())
+}
+
+// One call of package os would be enough to follow a link.
+func TestTheStateDirectoryIsUsedOnlyThroughThisPackage(t *testing.T) {
+	direct := regexp.MustCompile(`\bos\.(Open\w*|Create\w*|ReadFile|WriteFile|Rename|Remove\w*|Mkdir\w*|Truncate|Ch\w+|Link)\((?:[^"])`)
+	files, _ := filepath.Glob("../../storage/*/*.go") // only a malformed pattern is an error
+	files = append(files, "../../peers/clusterloop/peeraddresses.go", "../../../cmd/stiled/repair.go")
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		call := direct.FindSubmatch(source)
+		if call != nil && !strings.HasSuffix(file, "_test.go") {
+			t.Errorf("%s calls os.%s: use package disk", file, call[1])
+		}
+	}
 }
