@@ -73,6 +73,7 @@ func TestTheSecretLeavesLoopbackOnlyWithPlaintext(t *testing.T) {
 		run(t, env, command...).want(t, 125, "not sent beyond loopback without TLS", "--plaintext")
 	}
 	run(t, env, "lock", "k", "--addrs", far.addr+","+n.addr, "--", "true").want(t, 0, "warning: "+far.addr+" is skipped")
+	run(t, env, "once", "job", "--every", "1h", "--addrs", far.addr+","+n.addr, "--", "true").want(t, 0, "warning: "+far.addr+" is skipped")
 	if connections.Load() > 0 {
 		t.Errorf("%d connections without --plaintext", connections.Load())
 	}

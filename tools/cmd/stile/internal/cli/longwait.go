@@ -3,13 +3,10 @@ package cli
 import (
 	"context"
 	"log/slog"
-
-	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 )
 
 // waitWarnings prints the client's warning about a long wait, which it knows by the attribute
-// holder. It prints that only on a terminal, or cron would mail each wait. It always prints
-// that an address is skipped, because the job then has no failover to that node.
+// holder. It prints that only on a terminal, or cron would mail each wait.
 type waitWarnings struct{ a *app }
 
 func (w waitWarnings) Enabled(_ context.Context, level slog.Level) bool {
@@ -23,9 +20,7 @@ func (w waitWarnings) Handle(_ context.Context, r slog.Record) error {
 	for a := range r.Attrs {
 		attrs[a.Key] = a.Value.String()
 	}
-	if plaintext.IsRefusal(attrs["reason"]) {
-		w.a.warn("warning: %s is skipped, as %v: %s", attrs["addr"], plaintext.ErrRefused, plaintext.Cure)
-	}
+	w.a.warnIfSkipped(attrs["addr"], attrs["reason"])
 	if attrs["holder"] != "" && onTerminal(w.a.Err) {
 		w.a.warn("still waiting for %q: %s", attrs["key"], attrs["holder"])
 	}

@@ -25,6 +25,7 @@ func (w onceWarnings) Handle(_ context.Context, r slog.Record) error {
 		attrs[a.Key] = a.Value
 		return true
 	})
+	w.a.warnIfSkipped(attrs["addr"].String(), attrs["reason"].String())
 	granted, isCut := attrs["granted"].Any().(time.Duration)
 	if isCut {
 		w.a.warnOfCut(granted, attrs["asked"].Duration())

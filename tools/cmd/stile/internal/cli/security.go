@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/plaintext"
 )
 
 // credentials reloads the secret and the certificates for each connection, because
@@ -80,6 +81,14 @@ func (a *app) warnIfReadable(flag, name string) {
 	info, err := os.Stat(name)
 	if err == nil && runtime.GOOS != "windows" && isPublic(name, info.Mode()) {
 		a.warn("warning: every user of this machine can read %s (%s): chmod 600 it", name, flag)
+	}
+}
+
+// warnIfSkipped prints the client's warning about an address that may not get the secret. It prints also without a
+// terminal, because the job has no failover to that node.
+func (a *app) warnIfSkipped(addr, reason string) {
+	if plaintext.IsRefusal(reason) {
+		a.warn("warning: %s is skipped, as %v: %s", addr, plaintext.ErrRefused, plaintext.Cure)
 	}
 }
 
