@@ -50,6 +50,7 @@ def test_defaults_and_options() -> None:
         ("STILE_RETRY_FOR", "30", "with a unit"),
         ("STILE_RETRY_FOR", "-1s", "with a unit"),
         ("STILE_TLS", "maybe", "true"),
+        ("STILE_PLAINTEXT", "maybe", "true"),
         ("STILE_TLS_CA", "", "without a value"),
         ("STILE_TLS_CA", __file__, "BEGIN CERTIFICATE"),
         ("STILE_TLS_CERT", __file__, "set both"),

@@ -674,7 +674,8 @@ class Client(BaseClient):
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
         It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
-        values, NoConnection if the secret is refused, Forbidden, and Closed if the client's own thread has failed.
+        values, NoConnection if the secret is refused or needs TLS, Forbidden, and Closed if the client's own thread has
+        failed.
         """
         return self._watch(to_key(key))
 
@@ -708,7 +709,8 @@ class Client(BaseClient):
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
         Raises ValueError or TypeError for invalid arguments, TypeError if work returns a coroutine or a generator,
-        Unsupported if the servers lack shares or values, Forbidden, and Closed if the client's own thread has failed.
+        Unsupported if the servers lack shares or values, Forbidden, NoConnection if the secret needs TLS, and Closed if
+        the client's own thread has failed.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())

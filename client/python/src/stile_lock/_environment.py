@@ -26,7 +26,7 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
     def read(name: str, parse: Callable[[str], Any] = str) -> Any:
         text = variables.get(name)
         try:
-            if text is not None and not text.strip():  # an empty STILE_TLS_CA must not mean clear text
+            if text is not None and not text.strip():  # an empty STILE_TLS_CA must not turn TLS off
                 raise ValueError("it is set without a value: give one, or unset it")
             return text and parse(text)
         except (ValueError, OSError) as why:
@@ -52,6 +52,8 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
     ):
         if option not in options:
             options[option] = read(name, parse)
+    if "plaintext" not in options and read("STILE_PLAINTEXT", parse_switch):
+        options["plaintext"] = True
     if "tls" not in options:
         files = [read(f"STILE_TLS_{part}", readable) for part in ("CA", "CERT", "KEY")]
         if read("STILE_TLS", parse_switch) or any(files):

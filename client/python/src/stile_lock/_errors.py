@@ -24,6 +24,8 @@ class StileError(Exception):
     with you: a grant that comes too late is released in the background.
     """
 
+    _needs_tls = False  # every address is refused, which no retry cures (SPEC.md 13.35)
+
     def __init__(self, message: str, *, may_have_happened: bool = False) -> None:
         super().__init__(message)
         self.may_have_happened = may_have_happened
@@ -62,7 +64,10 @@ class AlreadyResumed(NotHeld):
 
 
 class NoConnection(StileError):
-    """No server could be reached, or none has accepted the secret. The message has the reason for each address."""
+    """No server could be reached, none has accepted the secret, or the secret needs TLS or the option plaintext.
+
+    The message has the reason for each address.
+    """
 
 
 class NoActive(StileError):

@@ -11,9 +11,11 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from .._machine.address import Address
+from .._machine.conn import NEEDS_TLS
 from .._machine.timers import Timers
 from . import fork
 from .interrupt import is_interrupt
+from .plaintext import PlaintextRule
 from .runtime import call_blocking, monotonic
 from .settings import Settings
 from .threads import start_helper
@@ -28,15 +30,24 @@ class Target(Protocol):
     """An endpoint, or the dial of a lifeline."""
 
     address: Address
+    listed: bool
 
     def prepared(self, attempt: int, ips: list[str], secret: bytes, now: float) -> None: ...
     def failed(self, attempt: int, reason: str, now: float) -> None: ...
 
 
 class Dialler:
-    def __init__(self, settings: Settings, timers: Timers, post: Callable[[Callable[[float], None]], None]) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        timers: Timers,
+        post: Callable[[Callable[[float], None]], None],
+        warn: Callable[..., None],
+    ) -> None:
         self._settings, self._timers, self._post = settings, timers, post
         self.secure = settings.tls is not None
+        is_exposed = settings.secret is not None and not self.secure
+        self._rule = PlaintextRule(warn) if is_exposed and not settings.plaintext else None
         self.sockets: set[socket.socket] = set()  # until the driver takes them
         self._shared: dict[str, list[Then]] = {}
         self._aborted = False
@@ -60,8 +71,11 @@ class Dialler:
             if isinstance(ips, Exception):
                 endpoint.failed(attempt, explain(ips), now)
                 return
-            known = ips
-            if settings.secret is None or isinstance(settings.secret, str):
+            # An address that the user has not given gets no secret in clear text anyway (SPEC.md 13.9).
+            known = self._rule.allowed(address, ips) if self._rule and endpoint.listed else ips
+            if ips and not known:
+                endpoint.failed(attempt, NEEDS_TLS, now)
+            elif settings.secret is None or isinstance(settings.secret, str):
                 read(settings.read_secret(), now)
             else:
                 self._share("reading the secret", lambda: call_blocking(settings.read_secret), read, now)

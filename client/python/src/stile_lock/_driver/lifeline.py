@@ -37,6 +37,7 @@ class Dial:
 
     def __init__(self, sockets: LifelineSockets, line: Lifeline) -> None:
         self._sockets, self._line, self.address = sockets, line, line.address
+        self.listed = line.listed
         self._ips: list[str] = []
         self._ip = ""
         self._secret = b""

@@ -30,6 +30,7 @@ class Settings:
     only_listed: bool
     connect_timeout: float
     free_after_exit_ms: int | None = None
+    plaintext: bool = False
 
     def read_secret(self) -> bytes:
         """Reads the secret for each new connection, so that it can be rotated."""

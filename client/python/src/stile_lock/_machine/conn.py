@@ -17,6 +17,10 @@ SILENT_AFTER = 0.2  # after that ping
 RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
 SECRET_REFUSED = "hello refused: unauthorized"
+NEEDS_TLS = (  # SPEC.md 13.35
+    "the secret is not sent beyond loopback without TLS: "
+    "use TLS, or on a trusted network set the option plaintext (STILE_PLAINTEXT)"
+)
 # The usual cause of a malformed answer is the wrong port (SPEC.md 13.33).
 SPEAKS_HTTP = "the server speaks HTTP, like a node's admin port: use the node's client port, which is 5625 by default"
 

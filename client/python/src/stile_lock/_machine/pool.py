@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from .address import Address
 from .astray import Astray
-from .conn import SECRET_REFUSED, Conn, Home
+from .conn import NEEDS_TLS, SECRET_REFUSED, Conn, Home
 from .endpoint import CONNECTED, Endpoint, EndpointHost
 from .further import Annex
 from .redirect import FORWARD_ADVICE, Redirect, target_of, why_unusable
@@ -52,7 +52,13 @@ class Pool:
     def refuses_secret(self) -> bool:
         return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
 
+    def needs_tls(self) -> bool:
+        """Whether every address is refused, because the secret would leave this machine in clear text."""
+        return all(endpoint.why == NEEDS_TLS for endpoint in self.endpoints)
+
     def why_unconnected(self) -> str:
+        if self.needs_tls():
+            return "every address is skipped"
         return "the secret is missing or wrong" if self.refuses_secret() else "no server could be reached"
 
     # The rotation

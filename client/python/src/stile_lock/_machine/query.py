@@ -109,4 +109,6 @@ class Change(Script):
     def _may_pass(self, error: StileError) -> bool:
         if isinstance(error, Refused):
             return error.code in ("queue-full", "limit", "over-quota")
+        if error._needs_tls:
+            return False
         return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()

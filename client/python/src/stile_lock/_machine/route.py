@@ -202,7 +202,7 @@ class Routed(Call):
         pause = RETRY_MAX if connected and dialling else retry_pause(self._rounds)
         if self._again_at > now + pause:
             dials_again = machine.retry_for is not None or (self._has_waited and reached)
-            retries = connected or (dials_again and not dialling)
+            retries = connected or (dials_again and not dialling and not machine.pool.needs_tls())
             limit = RETRY_FOR if machine.retry_for is None else machine.retry_for
             if retries and now + pause <= self._unserved_since + limit:
                 machine.timers.cancel(self._again)
@@ -214,7 +214,9 @@ class Routed(Call):
                 if not connected:
                     what = machine.pool.why_unconnected()
                 kind = NoActive if inactive else NoConnection
-                self._fail(kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost), now)
+                error = kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost)
+                error._needs_tls = machine.pool.needs_tls()
+                self._fail(error, now)
                 return
         self._wait_in(machine.waiting_for_connection)
 
