@@ -40,11 +40,12 @@ export function readEnvironment(env: Variables, given: ConnectOptions): Environm
 		secret: given.secret ?? read(env, "STILE_SECRET_FILE", (path) => checkSecretFile(pathToFileURL(path))),
 		name: given.name ?? read(env, "STILE_NAME", (name) => toName(name) && name),
 		retryForMs: given.retryForMs ?? read(env, "STILE_RETRY_FOR", parseDuration),
+		plaintext: given.plaintext ?? read(env, "STILE_PLAINTEXT", parseBoolean),
 	};
 	return { addresses, options, readTls: given.tls === undefined ? tlsOf({ ...env }) : undefined };
 }
 
-/** An empty variable is an error: without STILE_TLS_CA, for one, the secret would be sent in clear text. */
+/** An empty variable is an error: without STILE_TLS_CA, for one, TLS would be off. */
 function read<T>(env: Variables, name: string, parse: (text: string) => T): T | undefined {
 	const text = env[name];
 	if (text?.trim() === "") {
@@ -136,6 +137,7 @@ const VARIABLES = [
 	"STILE_TLS_KEY",
 	"STILE_NAME",
 	"STILE_RETRY_FOR",
+	"STILE_PLAINTEXT",
 ];
 const OF_THE_SERVER = "STILE_TLS_CRL";
 const MAX_LENGTH = 64;

@@ -48,7 +48,10 @@ export class LeaseLostError extends StileError {
 /** Another caller has resumed this lock, but may have died since (SPEC.md 13.22). Its `name` stays "LeaseLostError". */
 export class AlreadyResumedError extends LeaseLostError {}
 
-/** No server could be reached, or none has accepted the secret. The message has the reason for each address. */
+/**
+ * No server could be reached, none has accepted the secret, or the secret needs TLS or the option `plaintext`. The message has the
+ * reason for each address.
+ */
 export class NoConnectionError extends StileError {
 	declare name: "NoConnectionError";
 	static {

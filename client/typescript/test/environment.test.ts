@@ -44,8 +44,9 @@ test("variables become options, and options win", () => {
 	assert.ok(readEnvironment({ STILE_TLS: "false", STILE_TLS_CA: pem }, {}).readTls, "a file implies TLS");
 	assert.ok(readEnvironment({ STILE_TLS: "On" }, {}).readTls);
 	assert.equal(readEnvironment({ STILE_TLS: "off" }, {}).readTls, undefined);
-	const own: ConnectOptions = { name: "me", retryForMs: 0, tls: false, secret: "sesame" };
-	const overruled = readEnvironment({ ...env, STILE_SECRET_FILE: join(folder, "missing") }, own);
+	const own: ConnectOptions = { name: "me", retryForMs: 0, tls: false, secret: "sesame", plaintext: false };
+	assert.equal(readEnvironment({ STILE_PLAINTEXT: "Yes" }, {}).options.plaintext, true);
+	const overruled = readEnvironment({ ...env, STILE_PLAINTEXT: "1", STILE_SECRET_FILE: join(folder, "missing") }, own);
 	assert.deepEqual([overruled.options, overruled.readTls], [own, undefined]);
 });
 
@@ -56,6 +57,7 @@ test("an error names the variable, and no secret", () => {
 		[{ STILE_ADDR: "a" }, /^STILE_ADDR .*STILE_ADDRS/],
 		[{ STILE_ADDRESS: "a", STILE_ADDRS: "" }, /^STILE_ADDRESS .*STILE_ADDRS/],
 		[{ STILE_ADDRS: "a:b" }, /^STILE_ADDRS: "a:b"/],
+		[{ STILE_PLAINTEXT: "maybe" }, /^STILE_PLAINTEXT: /],
 		[{ STILE_NAME: "a b" }, /^STILE_NAME: /],
 		[{ STILE_RETRY_FOR: "30" }, /^STILE_RETRY_FOR: .*unit/],
 		[{ STILE_SECRET_FILE: secret }, /^STILE_SECRET_FILE: line 1/],

@@ -7,6 +7,7 @@
  * - clock.ts: the real clock and timers, also under a test's fake timers
  * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
  * - secret.ts: the secret, from a string, a file or a function
+ * - plaintext.ts: no secret in clear text beyond loopback (13.35)
  * - tls-name.ts: the name of a server in a TLS handshake
  * - hanging-dials.ts: dials that would hold up the end of the program (13.31)
  * - lifeline.ts: the socket of a lifeline (13.29)
@@ -31,6 +32,7 @@ import { Failure, ignoringErrors } from "./failure.js";
 import { HangingDials } from "./hanging-dials.js";
 import { LifelineSocket } from "./lifeline.js";
 import { ClientLog, type Log } from "./log.js";
+import { PlaintextRule } from "./plaintext.js";
 import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
 import { checkStack } from "./stack.js";
@@ -78,6 +80,7 @@ export class Driver {
 	private stopping: Promise<unknown> | undefined;
 	private isStopped = false;
 	private readonly log: ClientLog;
+	private readonly plaintextRule = new PlaintextRule((message) => this.act((machine) => machine.log("warn", message)));
 	private readonly lazyWarnings = new Set<string>();
 	/** The calls of the user's hook that wait until all work is told. */
 	private readonly reports: (() => void)[] = [];
@@ -485,7 +488,8 @@ export class Driver {
 	}
 
 	/** Looks up the name, and reads the secret and the certificates. */
-	targetsOf({ host }: Address, listed: boolean): Promise<Target[]> {
+	targetsOf(address: Address, listed: boolean): Promise<Target[]> {
+		const { host } = address;
 		// Never send the secret in clear text to an address from a redirect.
 		const secret = listed || this.readTls ? this.secret : undefined;
 		const ips = net.isIP(host) ? [host] : this.preparations.shareLookup(host, () => lookUp(host));
@@ -498,7 +502,9 @@ export class Driver {
 		const options = readTls && this.preparations.share("reading the certificates", async () => await readTls());
 		return Promise.all([ips, bytes, options]).then(([ips, secret, options]) => {
 			this.tls = options;
-			return ips.map((ip) => ({ ip, secret }));
+			const isExposed = secret !== "" && !options;
+			const allowed = isExposed && !this.settings.plaintext ? this.plaintextRule.allowed(address, ips) : ips;
+			return allowed.map((ip) => ({ ip, secret }));
 		});
 	}
 

@@ -3,7 +3,7 @@
 import type { Address } from "./address.js";
 import { Astray } from "./astray.js";
 import { type Conn, MAX_WAITING, type Request } from "./conn.js";
-import { Endpoint, type EndpointHost } from "./endpoint.js";
+import { Endpoint, type EndpointHost, NEEDS_TLS } from "./endpoint.js";
 import { Further } from "./further.js";
 import { Redirects } from "./redirect.js";
 
@@ -150,6 +150,11 @@ export class Pool {
 	get isUnauthorized(): boolean {
 		const refuses = ({ state }: Endpoint) => state.includes("hello refused: unauthorized");
 		return this.endpoints.some(refuses) && !this.endpoints.some(({ conn }) => conn?.live);
+	}
+
+	/** Whether every address is refused, because the secret would leave this machine in clear text (SPEC.md 13.35). */
+	get needsTls(): boolean {
+		return this.endpoints.every(({ state }) => state === NEEDS_TLS);
 	}
 
 	/** Ends the message for a lease that ran out: why addresses have no connection. */

@@ -134,7 +134,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		this.again ??= new Timer(machine.timers, (now) => this.nextRound(now));
 		if (this.again.at > now + pause) {
 			const dialsAgain = machine.retryForMs !== undefined || (this.hasWaited && wasReached);
-			const goesOn = isConnected || (dialsAgain && !isDialling);
+			const goesOn = isConnected || (dialsAgain && !isDialling && !machine.pool.needsTls);
 			const limit = this.unservedSince + (machine.retryForMs ?? RETRY_FOR);
 			// A call that has not reached a server yet waits for a slow lookup or secret, however long that takes.
 			const isOverdue = (isConnected || this.answerLost) && now > Math.max(limit, this.unservedSince + RETRY_FOR);
@@ -149,7 +149,9 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	}
 
 	private unserved(isConnected: boolean): StileError {
-		const whyUnconnected = this.machine.pool.isUnauthorized ? "the secret is missing or wrong" : "no server could be reached";
+		const { pool } = this.machine;
+		const whyUnreached = pool.needsTls ? "every address is skipped" : "no server could be reached";
+		const whyUnconnected = pool.isUnauthorized ? "the secret is missing or wrong" : whyUnreached;
 		const whyUnserved = isConnected ? "no server is active" : whyUnconnected;
 		const text = this.isCrowded ? "the connections are full" : whyUnserved;
 		const Kind = isConnected && !this.isCrowded ? NoActiveError : NoConnectionError;

@@ -8,6 +8,8 @@ export interface Settings {
 	/** The default name of this process. The warning about a long wait tells if the holder has that name. */
 	processName?: string;
 	onlyListed: boolean;
+	/** Whether the secret may leave this machine without TLS. */
+	plaintext?: boolean;
 	/** How long a call retries while no server is active; undefined for the rule of SPEC.md 13.7. */
 	retryForMs: number | undefined;
 	/** For TCP, TLS and the hello at one IP address. */
