@@ -44,6 +44,7 @@ final class Environment {
             builder.tls();
           }
         });
+    ifSet("STILE_PLAINTEXT", text -> builder.plaintext(isTrue(text)));
     ifSet("STILE_TLS_CA", file -> builder.reloadedAuthorities(readable(file)));
     if (variables.containsKey("STILE_TLS_CERT") || variables.containsKey("STILE_TLS_KEY")) {
       String both = "STILE_TLS_CERT and STILE_TLS_KEY";
@@ -76,7 +77,7 @@ final class Environment {
     }
   }
 
-  /** A blank value is an error, since a forgotten authority would send the secret in clear text. */
+  /** A blank value is an error, since a forgotten authority would turn TLS off. */
   private void ifSet(String name, Consumer<String> setting) {
     String value = variables.get(name);
     if (value == null) {

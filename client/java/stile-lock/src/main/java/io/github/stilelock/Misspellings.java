@@ -20,7 +20,8 @@ final class Misspellings {
           "STILE_TLS_CERT",
           "STILE_TLS_KEY",
           "STILE_NAME",
-          "STILE_RETRY_FOR");
+          "STILE_RETRY_FOR",
+          "STILE_PLAINTEXT");
 
   private Misspellings() {}
 

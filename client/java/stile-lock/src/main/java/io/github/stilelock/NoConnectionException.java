@@ -1,8 +1,8 @@
 package io.github.stilelock;
 
 /**
- * No server could be reached, or none has accepted the secret. The message has the reason for each
- * address.
+ * No server could be reached, none has accepted the secret, or the secret needs TLS or {@link
+ * StileBuilder#plaintext}. The message has the reason for each address.
  */
 public final class NoConnectionException extends StileException {
   private static final long serialVersionUID = 1L;

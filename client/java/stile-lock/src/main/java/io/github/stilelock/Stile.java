@@ -105,6 +105,7 @@ public final class Stile implements AutoCloseable {
    *   <li>{@code STILE_TLS}: {@code true} for TLS with the JVM's authorities
    *   <li>{@code STILE_TLS_CA}, {@code STILE_TLS_CERT}, {@code STILE_TLS_KEY}: PEM files, which
    *       imply TLS
+   *   <li>{@code STILE_PLAINTEXT}: {@code true} for {@link StileBuilder#plaintext}
    *   <li>{@code STILE_NAME}: see {@link StileBuilder#name}
    *   <li>{@code STILE_RETRY_FOR}, like {@code 1m30s}: see {@link StileBuilder#retryFor}
    * </ul>
@@ -593,6 +594,7 @@ public final class Stile implements AutoCloseable {
    * @throws UnsupportedException if the servers cannot grant the requested share, or the options
    *     have a value and the servers keep none
    * @throws ForbiddenException if the client's account may not hold the key
+   * @throws NoConnectionException if the secret needs TLS or {@link StileBuilder#plaintext}
    * @throws ClientClosedException if the client has failed; its cause tells why
    */
   public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
@@ -618,10 +620,18 @@ public final class Stile implements AutoCloseable {
       } catch (UnsupportedException | ForbiddenException e) {
         throw e;
       } catch (StileException e) {
+        if (needsTls(e)) {
+          throw e;
+        }
         driver.log().warn("cannot lead", e);
         pause = backoff.millisAfterFailedAcquire();
       }
     }
+  }
+
+  /** Whether a call has failed because every address is refused, which no retry cures. */
+  boolean needsTls(StileException e) {
+    return e instanceof NoConnectionException && driver.needsTls();
   }
 
   private Duration serveTerm(StileLock lock, LockedRunnable<Exception> work)

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.driver.Dialer;
 import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.driver.Plaintext;
 import io.github.stilelock.internal.machine.Address;
 import io.github.stilelock.internal.machine.Settings;
 import io.github.stilelock.internal.machine.Wire;
@@ -31,6 +32,7 @@ public final class StileBuilder {
   private @Nullable String name;
   private @Nullable Duration connectTimeout;
   private boolean onlyListed;
+  private boolean plaintext;
   private boolean fastRelease;
   private long maxHoldMillis = Wire.NO_LIMIT;
   private long freeAfterExitMillis = Settings.OFF;
@@ -65,7 +67,7 @@ public final class StileBuilder {
   }
 
   /**
-   * Sets the secret that the servers ask for. Without TLS it is sent in clear text (SPEC.md 10.4).
+   * Sets the secret that the servers ask for. Beyond loopback, it needs TLS or {@link #plaintext}.
    */
   public StileBuilder secret(String secret) {
     Wire.secret(secret);
@@ -98,6 +100,16 @@ public final class StileBuilder {
 
   void reloadedSecret(Path file) {
     secret = new Reloaded<>(() -> SecretFile.read(file), file);
+  }
+
+  /**
+   * Sets whether to send the secret without TLS also beyond loopback, on a trusted network.
+   * Otherwise the client skips such an address, and logs that. It does not turn TLS off. The
+   * default is false (SPEC.md 13.35).
+   */
+  public StileBuilder plaintext(boolean plaintext) {
+    this.plaintext = plaintext;
+    return this;
   }
 
   /** Uses TLS with the JVM's default trust store and key store. */
@@ -283,8 +295,13 @@ public final class StileBuilder {
     warnings.forEach(new Log(target)::warn);
     var secrets = secret; // The builder may change afterwards.
     var contexts = contexts();
+    boolean hasRule = !plaintext;
     Function<Log, Dialer> dialer =
-        log -> new Dialer(secrets == null ? null : () -> secrets.apply(log), contexts.apply(log));
+        log ->
+            new Dialer(
+                secrets == null ? null : () -> secrets.apply(log),
+                contexts.apply(log),
+                hasRule ? new Plaintext(log) : null);
     return new Stile(new Setup(settings, dialer, target, onEvent, fastRelease));
   }
 

@@ -33,6 +33,7 @@ public final class Watch {
    * @throws ClientClosedException if the client is closed
    * @throws UnsupportedException if the servers have no values
    * @throws RefusedException if the servers refuse for good, as with a wrong secret
+   * @throws NoConnectionException if the secret needs TLS or {@link StileBuilder#plaintext}
    * @throws InterruptedException if the thread is interrupted
    */
   public Optional<Holder> next() throws InterruptedException {
@@ -49,6 +50,9 @@ public final class Watch {
       } catch (NoConnectionException | NoActiveException | RefusedException e) {
         if (e instanceof RefusedException refused
             && !refused.code().matches("queue-full|over-quota|limit")) {
+          throw e;
+        }
+        if (client.needsTls(e)) {
           throw e;
         }
         if (!warned) {

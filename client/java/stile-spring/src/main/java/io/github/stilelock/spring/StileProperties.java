@@ -25,6 +25,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param fastRelease Whether the end of a block does not wait for the answer to its release.
  * @param maxHold Time after which a held lock counts as lost, and is no longer renewed.
  * @param freeAfterExit Time after the end of this process at which the servers free its keys.
+ * @param plaintext Whether to send the secret without TLS also beyond loopback.
  */
 @ConfigurationProperties(prefix = "stile", ignoreUnknownFields = false)
 public record StileProperties(
@@ -41,7 +42,8 @@ public record StileProperties(
     @DefaultValue("true") boolean enabled,
     boolean fastRelease,
     @Nullable Duration maxHold,
-    @Nullable Duration freeAfterExit) {
+    @Nullable Duration freeAfterExit,
+    boolean plaintext) {
   /** Checks the properties. */
   public StileProperties {
     if (secret != null && secretFile != null) {

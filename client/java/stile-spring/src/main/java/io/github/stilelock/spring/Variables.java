@@ -52,12 +52,16 @@ final class Variables {
     if (properties.secret() != null || properties.secretFile() != null) {
       variables.remove("STILE_SECRET_FILE");
     }
-    // Boot has bound STILE_TLS to the property. A blank value stays, to be refused.
+    // Boot has bound both switches to their properties. A blank value stays, to be refused.
     boolean blankTls = variables.getOrDefault("STILE_TLS", "unset").isBlank();
     if (properties.sslBundle() != null) {
       TLS.forEach(variables::remove);
     } else if (properties.tls() || !blankTls) {
       variables.put("STILE_TLS", String.valueOf(properties.tls()));
+    }
+    boolean blankPlaintext = variables.getOrDefault("STILE_PLAINTEXT", "unset").isBlank();
+    if (properties.plaintext() || !blankPlaintext) {
+      variables.put("STILE_PLAINTEXT", String.valueOf(properties.plaintext()));
     }
     return Stile.fromEnv(variables);
   }

@@ -34,6 +34,7 @@ public final class Dialer {
 
   private final @Nullable Supplier<String> secret;
   private final @Nullable Supplier<SSLContext> tls;
+  private final @Nullable Plaintext rule;
 
   /** The latest run of each step that dials share, by its description. */
   private final Map<String, Future<?>> steps = new ConcurrentHashMap<>();
@@ -42,8 +43,12 @@ public final class Dialer {
   private final Map<Address, InetAddress> lastConnected =
       Collections.synchronizedMap(new WeakHashMap<>());
 
-  /** The secret is supplied as its bytes. */
-  public Dialer(@Nullable Supplier<String> secret, @Nullable Supplier<SSLContext> tls) {
+  /** The secret is supplied as its bytes. Without a rule, it may cross a network in clear text. */
+  public Dialer(
+      @Nullable Supplier<String> secret,
+      @Nullable Supplier<SSLContext> tls,
+      @Nullable Plaintext rule) {
+    this.rule = rule;
     this.secret = secret;
     this.tls = tls;
   }
@@ -59,7 +64,9 @@ public final class Dialer {
         node.address.isLiteral()
             ? InetAddress.getAllByName(host)
             : share("looking up " + host, () -> InetAddress.getAllByName(host), workers);
-    var ips = new ArrayList<>(List.of(found));
+    List<InetAddress> all = List.of(found);
+    boolean isExposed = sendsSecret && context == null;
+    var ips = new ArrayList<>(isExposed && rule != null ? rule.allowed(node.address, all) : all);
     if (node.prefersLastIp) {
       Collections.rotate(ips, -Math.max(0, ips.indexOf(lastConnected.get(node.address))));
     }

@@ -68,6 +68,7 @@ public final class Driver {
   private final Selector selector;
   private volatile boolean idle;
   private volatile boolean connected;
+  private volatile boolean needsTls;
   private volatile boolean stopped;
   private volatile long wakeAt;
 
@@ -188,6 +189,11 @@ public final class Driver {
 
   public boolean isConnected() {
     return connected && !stopped && !failure.hasHappened();
+  }
+
+  /** Returns whether every address is refused, because the secret needs TLS. */
+  public boolean needsTls() {
+    return needsTls;
   }
 
   /** Returns how long a call looks for an active server. */
@@ -479,6 +485,7 @@ public final class Driver {
     }
     idle = machine.calls.size() == machine.unawaited;
     connected = machine.pool.isConnected() && !machine.isClosed();
+    needsTls = !connected && machine.pool.needsTls();
     // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
     long before = wakeAt;
     wakeAt = Math.min(before, machine.timers.next());

@@ -15,6 +15,7 @@
  *   <li>{@code RealTime}: the wall clock and the sleeps of a job that runs once per period (13.23)
  *   <li>{@code Sockets}: the sockets behind the machine's connections
  *   <li>{@code Dialer}: the secret, DNS, TCP and TLS before a hello (13.2)
+ *   <li>{@code Plaintext}: no secret in clear text beyond loopback (13.35)
  *   <li>{@code Transport}: one TCP connection
  *   <li>{@code TlsTransport}: one TLS connection (11.7)
  *   <li>{@code Lifelines}: all lifelines, and the grants that must outlive the process (13.29)

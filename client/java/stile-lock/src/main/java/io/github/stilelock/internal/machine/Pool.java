@@ -56,6 +56,16 @@ public final class Pool {
             || usable().stream().allMatch(c -> c.endpoint.isSpare()));
   }
 
+  /** Whether every address is refused, because the secret needs TLS: SPEC.md 13.35. */
+  public boolean needsTls() {
+    for (Endpoint endpoint : endpoints) {
+      if (!endpoint.needsTls()) {
+        return false;
+      }
+    }
+    return true;
+  }
+
   public boolean isConnected() {
     for (Endpoint endpoint : endpoints) {
       if (endpoint.usable() != null) {

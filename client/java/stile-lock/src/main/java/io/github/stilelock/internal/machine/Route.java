@@ -215,7 +215,9 @@ final class Route {
 
   private void failUnconnected(long now) {
     boolean refused = machine.pool.endpoints.stream().anyMatch(Endpoint::isUnauthorized);
-    String problem = refused ? "the secret is missing or wrong" : "no server could be reached";
+    boolean needsTls = machine.pool.needsTls();
+    String unreached = needsTls ? "every address is skipped" : "no server could be reached";
+    String problem = refused ? "the secret is missing or wrong" : unreached;
     String message = call + ": " + problem + " " + this;
     if (refused && call instanceof Query) {
       // A watch outlasts servers that cannot be reached, but must not hide a wrong secret.
@@ -234,7 +236,8 @@ final class Route {
     Duration retryFor = machine.settings.retryFor();
     long limit = startedAt + (retryFor == null ? RETRY_FOR : retryFor.toNanos());
     boolean reached = machine.pool.endpoints.stream().anyMatch(Endpoint::wasReached);
-    boolean dialsAgain = retryFor != null || (hasWaited && reached);
+    boolean mayDial = !machine.pool.needsTls();
+    boolean dialsAgain = mayDial && (retryFor != null || (hasWaited && reached));
     if ((connected || (dialsAgain && !dialling)) && nextRound <= limit) {
       pause.set(nextRound);
       return true;

@@ -31,7 +31,7 @@ import org.junit.jupiter.api.io.TempDir;
 class DialerTest {
   private static final List<InetAddress> LOOPBACK = List.of(InetAddress.getLoopbackAddress());
 
-  private final Dialer dialer = new Dialer(null, null);
+  private final Dialer dialer = new Dialer(null, null, null);
 
   @AutoClose("shutdownNow")
   private final ExecutorService workers = Executors.newSingleThreadExecutor();
