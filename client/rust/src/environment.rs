@@ -93,15 +93,17 @@ impl Environment {
         })
     }
 
+    pub fn is_on(&self, name: &str) -> Result<bool> {
+        match self.text(name)?.map(str::to_ascii_lowercase).as_deref() {
+            Some("true" | "1" | "yes" | "on") => Ok(true),
+            Some("false" | "0" | "no" | "off") | None => Ok(false),
+            Some(_) => Err(invalid(name, "expected true, 1, yes, on, false, 0, no or off")),
+        }
+    }
+
     /// Returns the name of a variable that asks for TLS.
     pub fn tls(&self) -> Result<Option<&'static str>> {
-        let is_on = match self.text("STILE_TLS")?.map(str::to_ascii_lowercase).as_deref() {
-            Some("true" | "1" | "yes" | "on") => true,
-            Some("false" | "0" | "no" | "off") | None => false,
-            Some(_) => {
-                return Err(invalid("STILE_TLS", "expected true, 1, yes, on, false, 0, no or off"));
-            }
-        };
+        let is_on = self.is_on("STILE_TLS")?;
         let mut files = TLS_FILES.into_iter();
         Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))
     }

@@ -21,6 +21,8 @@ pub struct Error {
     /// The caller's wait for a release is over, and the release goes on.
     pub(crate) is_overdue: bool,
     is_already_resumed: bool,
+    /// Every address is refused, which no retry cures (SPEC.md 13.35).
+    pub(crate) needs_tls: bool,
     pub(crate) holding: Option<Box<Holding>>,
     /// Why the client can't go on.
     cause: Option<Arc<Error>>,
@@ -36,7 +38,8 @@ pub enum ErrorKind {
     Unanswered,
     /// The lock is not held any more. Another client may hold it now.
     LeaseLost,
-    /// No server could be reached, or none accepted the secret or the certificate.
+    /// No server could be reached, none accepted the secret or the certificate, or the secret needs
+    /// TLS or [`plaintext`](crate::Builder::plaintext).
     NoConnection,
     /// Servers answered, but none of them is active.
     NoActive,
@@ -122,6 +125,7 @@ impl Error {
             holding: None,
             is_overdue: false,
             is_already_resumed: false,
+            needs_tls: false,
             cause: None,
         }
     }
@@ -180,6 +184,7 @@ impl Error {
             holding: None,
             is_overdue: false,
             is_already_resumed: false,
+            needs_tls: false,
             cause: None,
         }
     }

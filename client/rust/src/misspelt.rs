@@ -1,6 +1,6 @@
 //! Environment variables that look like a misspelt setting (SPEC.md 13.26).
 
-const KNOWN: [&str; 8] = [
+const KNOWN: [&str; 9] = [
     "STILE_ADDRS",
     "STILE_SECRET_FILE",
     "STILE_TLS",
@@ -9,6 +9,7 @@ const KNOWN: [&str; 8] = [
     "STILE_TLS_KEY",
     "STILE_NAME",
     "STILE_RETRY_FOR",
+    "STILE_PLAINTEXT",
 ];
 const MAX_LENGTH: usize = 64;
 const MAX_DISTANCE: usize = 2;

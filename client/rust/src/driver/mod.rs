@@ -8,6 +8,7 @@
 //! - `socket.rs`: one open connection
 //! - `transport.rs`: the lookup, TCP and TLS (SPEC.md 13.2)
 //! - `secret.rs`: the sources of the secret
+//! - `plaintext.rs`: no secret in clear text beyond loopback (13.35)
 //! - `log.rs`: the log and the hook (13.34)
 //! - `queue.rs`: the queue that each of these two has (13.34)
 //! - `lifeline.rs`: the connections whose close proves that the process has ended (13.29)
@@ -20,6 +21,7 @@ pub mod lifeline;
 #[cfg(feature = "blocking")]
 pub mod loan;
 pub mod log;
+pub mod plaintext;
 pub mod queue;
 pub mod secret;
 pub mod shared;

@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
 
+use super::plaintext::PlaintextRule;
 use super::queue::{Spawn, describe_panic, spawn_thread};
 use super::secret::Secret;
 #[cfg(feature = "tls")]
@@ -111,6 +112,8 @@ async fn detached<T: Send + 'static>(
 #[derive(Clone, Default)]
 pub(crate) struct Tcp {
     pub secret: Option<Secret>,
+    /// Is `None` if the secret may cross a network in clear text.
+    pub rule: Option<Arc<PlaintextRule>>,
     #[cfg(feature = "tls")]
     pub tls: Option<Arc<Tls>>,
     #[cfg(feature = "tls")]
@@ -124,6 +127,7 @@ impl Tcp {
     pub fn for_client(&self) -> Self {
         Self {
             secret: self.secret.clone(),
+            rule: self.rule.clone(),
             #[cfg(feature = "tls")]
             tls: self.tls.clone(),
             ..Self::default()
@@ -142,7 +146,8 @@ impl Tcp {
         }
     }
 
-    async fn plan(self, Address { host, port }: Address, listed: bool) -> io::Result<Plan> {
+    async fn plan(self, address: Address, listed: bool) -> io::Result<Plan> {
+        let Address { host, port } = address.clone();
         #[cfg(feature = "tls")]
         self.reload_tls().await;
         #[cfg(feature = "tls")]
@@ -160,6 +165,10 @@ impl Tcp {
                     .run(&name, move || Ok((host, port).to_socket_addrs()?.collect()))
                     .await?
             }
+        };
+        let peers = match self.rule.filter(|_| secret.is_some()) {
+            Some(rule) => rule.allowed(&address, peers)?,
+            None => peers,
         };
         Ok(Plan { peers, secret })
     }

@@ -6,6 +6,10 @@ use super::conn::{Conn, ConnId};
 use super::endpoint::Endpoint;
 use super::{Effect, Id, Machine, Time};
 
+/// The reason for an address that is refused (SPEC.md 13.35).
+pub(crate) const NEEDS_TLS: &str = "the secret is not sent beyond loopback without TLS: \
+    use TLS, or on a trusted network set the option plaintext (STILE_PLAINTEXT)";
+
 /// What a dial needs: the IP addresses of the server, and the secret that the hello may carry.
 #[derive(Default)]
 pub(crate) struct Plan {

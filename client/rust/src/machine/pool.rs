@@ -78,6 +78,12 @@ impl Pool {
         self.endpoints.iter_mut().filter(|endpoint| !endpoint.further)
     }
 
+    /// Returns whether every address is refused, because the secret would leave this machine in
+    /// clear text (SPEC.md 13.35).
+    pub fn needs_tls(&self) -> bool {
+        self.regular().all(|endpoint| endpoint.state() == super::NEEDS_TLS)
+    }
+
     /// Returns the endpoints that have the address of a connection, its own included.
     pub fn siblings(&self, id: ConnId) -> impl Iterator<Item = &Endpoint> {
         let own = self.endpoints.iter().find(|endpoint| endpoint.id() == Some(id));

@@ -60,6 +60,7 @@ async fn wrong_variable_is_named_and_a_secret_is_not() {
         ("STILE_SECRET_FILE", env!("CARGO_MANIFEST_DIR"), "file: "),
         ("STILE_NAME", "two words", "without spaces"),
         ("STILE_RETRY_FOR", "10", "with a unit"),
+        ("STILE_PLAINTEXT", "maybe", "expected true"),
         ("STILE_TLS", "maybe", "expected true"),
         // This process has no crypto provider.
         ("STILE_TLS", "On", if cfg!(feature = "tls") { "install_default" } else { "feature" }),

@@ -25,6 +25,7 @@ mod mistakes;
 mod once;
 mod order;
 mod own_release;
+mod plaintext;
 mod release_token;
 mod resume;
 mod round_trips;

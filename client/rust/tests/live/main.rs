@@ -8,6 +8,7 @@ mod closing;
 mod crowds;
 mod exit;
 mod fence;
+mod plaintext;
 mod programs;
 mod release_token;
 mod renewed_certificate;

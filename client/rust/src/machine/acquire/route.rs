@@ -300,9 +300,11 @@ impl Acquire {
             let code = m.pool.regular().find_map(|endpoint| endpoint.refusal.as_deref());
             let problem = match code {
                 Some("unauthorized") => "the secret is missing or wrong",
+                _ if m.pool.needs_tls() => "every address is skipped",
                 _ => "cannot connect to any server",
             };
-            let error = self.unserved(ErrorKind::NoConnection, problem, m);
+            let mut error = self.unserved(ErrorKind::NoConnection, problem, m);
+            error.needs_tls = m.pool.needs_tls();
             self.fail(error.with_code(code), m);
         }
     }
@@ -316,7 +318,7 @@ impl Acquire {
         // A dial that succeeded was not in vain, even if its connection is lost again.
         let was_reached = m.pool.regular().any(|endpoint| endpoint.failed_dials == 0);
         let dials_again = m.settings.retry_for.is_some() || was_reached;
-        let retries = is_connected || (dials_again && !is_dialling);
+        let retries = is_connected || (dials_again && !is_dialling && !m.pool.needs_tls());
         let retry_for = m.retry_for();
         let unserved_for = m.now - self.unserved_since;
         if retries && unserved_for + pause <= retry_for {
