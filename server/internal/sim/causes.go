@@ -165,7 +165,8 @@ func (s *Sim) causeOfAbsence(p *process, f *fate) string {
 // finds no answer takes a failure timeout.
 func (p *process) seemsNew(n *node) bool {
 	c := &p.contacts
-	refuses := c.up[n.id] == 0 || n.proc == nil || p.s.now-c.up[n.id] < failureTimeout+2*heartbeat
+	refusesNow := n.proc == nil || p.s.now < p.s.refused[p.s.way(p.n.id, n.id)] // the monitor may not have seen that yet
+	refuses := refusesNow || c.up[n.id] == 0 || p.s.now-c.up[n.id] < failureTimeout+2*heartbeat
 	return c.beganEmpty && !c.metTable && refuses
 }
 

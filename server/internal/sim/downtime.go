@@ -74,7 +74,8 @@ func (s *Sim) allowStandstill(p *process) {
 
 // noteLastTable is called with a process that is about to end.
 func (s *Sim) noteLastTable(p *process) {
-	if p.isRestored() || p.position() == (replication.Position{}) {
+	hasNoTable := p.position() == replication.Position{} && !p.diverged
+	if p.isRestored() || hasNoTable {
 		return
 	}
 	isListed := func(id int) bool { return s.nodes[id].isIn(p.peers) }

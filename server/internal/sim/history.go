@@ -133,10 +133,10 @@ func (s *Sim) hidden(q, p *process) bool {
 	return q != p && (q.begun > lately || firewall || s.justBegun(q, p) || !q.n.isIn(p.peers))
 }
 
-// justBegun reports whether q may have taken over while p still heard it, because their link had lost packets. Then p
+// justBegun reports whether q may have taken over while p still heard it, because their link had lost or delayed packets. Then p
 // trusts q's last heartbeat for three heartbeats (edge-cases.md, "Entries after a failure"). After a clean cut, p doubts q before the takeover.
 func (s *Sim) justBegun(q, p *process) bool {
 	healed := max(q.term.healedAt[s.way(p.n.id, q.n.id)], q.term.healedAt[s.way(q.n.id, p.n.id)])
-	lostPackets := max(p.n.lossUntil, q.n.lossUntil, healed) > q.term.began-failureTimeout
-	return lostPackets && s.now-q.term.began <= 3*heartbeat
+	latePackets := max(p.n.lossUntil, q.n.lossUntil, p.n.delay.until, q.n.delay.until, healed) > q.term.began-failureTimeout
+	return latePackets && s.now-q.term.began <= 3*heartbeat
 }

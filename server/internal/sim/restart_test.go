@@ -523,3 +523,15 @@ func TestRestartAfterTheSuccessorWasRemoved(t *testing.T) {
 		t.Error(r.Failure)
 	}
 }
+
+func TestRunsThatLoseNothingWithoutACause(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a short pause behind a slow link gives split brain":        405372,
+		"the loser of a first term's merge stops":                   405559,
+		"a firewall makes the last peer of an empty node refuse it": 411564,
+	} {
+		if r := Run(Options{Seed: seed, Mode: "sync"}); r.Failure != "" {
+			t.Errorf("%s: %s", name, r.Failure)
+		}
+	}
+}
