@@ -13,6 +13,8 @@ import (
 func TestLaterFormatIsNoDamage(t *testing.T) {
 	r := newRig(t)
 	must(t, r.file.wal.Write([]byte{format + 1}))
+	r.grant("a batch that can be read", time.Hour)
+	r.settle()
 	_, _, err := Open(r.config())
 	if !errors.Is(err, ErrLater) || errors.Is(err, ErrDamaged) {
 		t.Error(err)

@@ -129,3 +129,18 @@ func TestAnswersDoNotWaitForASnapshot(t *testing.T) {
 		t.Errorf("only %d answers left during the snapshot", answers)
 	}
 }
+
+// A restarted node decides by that size whether it has room.
+func TestSizeOfTheTableSurvivesARestart(t *testing.T) {
+	r := newRig(t)
+	r.grantMany(0, 3000)
+	r.beginTerm(false) // so these are rows of a snapshot
+	r.settle()
+	r.grantMany(3000, 3100)
+	r.settle()
+	before := r.file.composer.sizes.bytesOf(3100, 0)
+	r.start()
+	if got := r.file.composer.sizes.bytesOf(3100, 0); got != before {
+		t.Errorf("%d bytes after the restart, and %d before", got, before)
+	}
+}

@@ -1,9 +1,13 @@
 package tablefile
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
@@ -29,38 +33,84 @@ func (f slowFile) Sync() error {
 	return f.File.Sync()
 }
 
+// running is a rig whose File has a Writer. It needs a bubble of synctest.
+type running struct {
+	*rig
+	*Writer
+	hold     chan struct{}
+	reported atomic.Pointer[cluster.DiskState] // as of the last progress
+}
+
+func newRunning(t *testing.T) *running {
+	r := &running{rig: newRig(t), hold: make(chan struct{}, 1)}
+	cfg, began := r.config(), time.Now()
+	cfg.FS = slowFlushes{r.disk, r.hold}
+	cfg.Clock = func() time.Duration { return r.now + time.Since(began) }
+	file, _, err := Open(cfg)
+	must(t, err)
+	r.file, r.Writer = file, newWriter(file, dirIn(t.TempDir()))
+	r.Attach(r.rig, r.Kick)
+	r.beginTerm(true)
+	r.WriteNow() // too early
+	go r.Run(t.Context().Done(), func() { r.reported.Store(new(r.state())) })
+	time.Sleep(2 * flushWithin)
+	r.want(r.log.Position(), r.log.Position())
+	return r
+}
+
+func (r *running) want(written, flushed replication.Position) {
+	r.t.Helper()
+	synctest.Wait()
+	if got := r.reported.Load(); got.Written != written || got.Flushed != flushed {
+		r.t.Fatalf("the disk is at %+v, want %v written and %v flushed", got, written, flushed)
+	}
+}
+
 func TestWriteNowDoesNotWaitForAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		cfg, hold := r.config(), make(chan struct{}, 1)
-		cfg.FS = slowFlushes{r.disk, hold}
-		file, _, err := Open(cfg)
-		must(t, err)
-		r.file = file
-		w := newWriter(file, dirIn(t.TempDir()))
-		file.Attach(r, w.Kick)
-		r.beginTerm(true)
-		quit := make(chan struct{})
-		defer close(quit)
-		go w.Run(quit, func() {})
-		synctest.Wait()
-
-		hold <- struct{}{}
-		r.grant("key", 1<<40)
-		granted := r.log.Position()
-		w.Flush()
-		synctest.Wait()
+		r := newRunning(t)
+		before := r.log.Position()
+		r.hold <- struct{}{}
+		r.grant("key", time.Hour)
+		r.Flush()
+		r.want(r.log.Position(), before)
 		r.release("key")
-		w.WriteNow()
-		if state := r.state(); state.Written != r.log.Position() || state.Flushed == granted {
-			t.Errorf("the release is at %v, and during the flush of the grant the disk is at %+v", r.log.Position(), state)
-		}
+		r.WriteNow()
+		r.want(r.log.Position(), before)
 
-		r.grant("next", 1<<40)
-		w.Flush()
-		w.WriteNow() // takes the request for the flush
-		<-hold
-		synctest.Wait()
-		r.wantFlushed()
+		r.grant("next", time.Hour)
+		r.Flush()
+		r.WriteNow() // takes the request for the flush
+		<-r.hold
+		r.want(r.log.Position(), r.log.Position())
+	})
+}
+
+func TestWhatWriteNowHasWrittenIsFlushedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRunning(t)
+		before := r.log.Position()
+		r.grant("key", time.Hour)
+		r.WriteNow()
+		r.want(r.log.Position(), before)
+		time.Sleep(flushWithin)
+		r.want(r.log.Position(), r.log.Position())
+
+		r.release("key")
+		r.flush.Store(true) // and the goroutine has missed it
+		r.WriteNow()
+		r.want(r.log.Position(), r.log.Position())
+	})
+}
+
+func TestWriteNowLeavesABusyFileToTheGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRunning(t)
+		before := r.log.Position()
+		r.grant("key", time.Hour)
+		r.Writer.mu.Lock()
+		r.WriteNow()
+		r.Writer.mu.Unlock()
+		r.want(r.log.Position(), before)
 	})
 }
