@@ -85,7 +85,7 @@ func TestWrongAliases(t *testing.T) {
 	} {
 		refused(t, []string{"--config", file(t, text)}, want)
 	}
-	warns(t, `line 3: "#3" is a comment`, "--config", file(t, "listen: &me 127.0.0.1:5625\npeers:\n- *me #3\n- 127.0.0.2:5625\n"))
+	refused(t, []string{"--config", file(t, "listen: &me 127.0.0.1:5625\npeers:\n- *me #3\n- 127.0.0.2:5625\n")}, `line 3: "#3" is a comment`)
 }
 
 func FuzzSettingsFile(f *testing.F) {

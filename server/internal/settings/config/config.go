@@ -249,7 +249,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	}
 	if names := slices.Compact(configFiles(args, environ)); len(names) > 1 {
 		last := len(names) - 1
-		c.Warnings = append(c.Warnings, fmt.Sprintf("--config is given %d times: only %s is read, and the settings in %s are ignored; put all settings into one file", len(names), names[last], strings.Join(names[:last], ", ")))
+		return nil, fmt.Errorf("--config is given %d times, but a node reads one file, so the settings in %s would be ignored: put all settings into one file; if this node has run before, it has used only %s", len(names), strings.Join(names[:last], ", "), names[last])
 	}
 	if err := c.checkPaths(parser.Model, "DIR"); err != nil {
 		return nil, from.explain(err)
@@ -266,7 +266,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		return nil, from.explain(explainOff(parser.Model, err))
 	}
 	counts, warnings := from.environment(parser.Model)
-	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(ctx, environ))
+	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, c.ignoredVariables(ctx, environ))
 	if c.Check == CheckConfig {
 		c.Warnings = append(c.Warnings, c.checkWarnings()...)
 	}

@@ -74,8 +74,10 @@ func TestYAMLThatMeansSomethingElse(t *testing.T) {
 	if c := parse(t, "--config", file(t, "\ufeffmax-waiters: 7\r\n")); c.MaxWaiters != 7 {
 		t.Errorf("after a byte order mark: %d", c.MaxWaiters)
 	}
-	warns(t, `line 2: "#3" is a comment`, "--config", file(t, "peers:\n- 127.0.0.1:5625 #3\n- 127.0.0.2:5625 # 2nd rack\n"))
-	warns(t, `line 1: "#3" is a comment`, "--config", file(t, "peers: 127.0.0.1:5625 #3\n"))
+	refused(t, []string{"--config", file(t, "peers:\n- 127.0.0.1:5625 #3\n- 127.0.0.2:5625\n")}, `line 2: "#3" is a comment`, "remove the comment")
+	refused(t, []string{"--config", file(t, "peers: 127.0.0.1:5625 #3\n")}, `line 1: "#3" is a comment`)
+	refused(t, []string{"--config", file(t, "peers: [\n  127.0.0.1:5625,\n  127.0.0.2:5625 #3\n]\n")}, `line 3: "#3" is a comment`)
+	parse(t, "--config", file(t, "peers:\n- 127.0.0.1:5625#3 # 1\n- 127.0.0.2:5625#4 # 2nd rack\n"))
 }
 
 // warns fails the test unless the settings are accepted with this one warning.
@@ -91,11 +93,14 @@ func warns(t *testing.T, want string, args ...string) *Config {
 func TestSecondConfig(t *testing.T) {
 	clean(t)
 	first, second := file(t, "max-waiters: 7\n"), file(t, "max-connections: 8\n")
-	want := "only " + second + " is read, and the settings in " + first + " are ignored"
-	if c := warns(t, want, "--config", first, "--config="+second); c.MaxWaiters == 7 || c.MaxConnections != 8 {
+	want := "the settings in " + first + " would be ignored"
+	refused(t, []string{"--config", first, "--config=" + second}, want, "it has used only "+second)
+	refused(t, []string{"--config", first, "--config", second, "--discard-log"}, want)
+	// Nothing is lost if both name one file, and a flag overrides its variable as any other does.
+	t.Setenv("STILE_CONFIG", first)
+	if c := parse(t, "--config", second, "--config", second); c.MaxWaiters == 7 || c.MaxConnections != 8 {
 		t.Errorf("%+v", c)
 	}
-	warns(t, want, "--config", first, "--config", second, "--discard-log")
 }
 
 func TestIgnoredVariables(t *testing.T) {

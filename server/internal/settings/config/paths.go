@@ -92,7 +92,7 @@ func (c *Config) warnOfTemporaryStateDir() {
 	}
 }
 
-// configFiles returns the settings files that were given. The last one is in force.
+// configFiles returns the settings files that were given. kong reads only the last one.
 func configFiles(args, environ []string) (names []string) {
 	for i, arg := range args {
 		if name, ok := strings.CutPrefix(arg, "--config="); ok {

@@ -125,7 +125,7 @@ func (f yamlFile) validate(app *kong.Application) error {
 			return wrong(line, "%q takes a single value", key)
 		}
 	}
-	return nil
+	return f.checkIDs()
 }
 
 // A space before #ID makes a YAML comment of the ID and the rest of the line.
@@ -134,15 +134,16 @@ var (
 	idInComment    = regexp.MustCompile(`^#\d+\s*(#|$)`)
 )
 
-// lostIDs returns warnings about comments that look like the ID of a peer. They may only number the lines.
-func (f yamlFile) lostIDs() (warnings []string) {
+// checkIDs refuses a comment that looks like the ID of a peer. The node would use the position in the list instead.
+func (f yamlFile) checkIDs() error {
 	peers := f.settings["peers"]
 	for _, entry := range append([]*yaml.Node{&peers}, peers.Content...) {
 		if idInComment.MatchString(entry.LineComment) {
-			warnings = append(warnings, fmt.Sprintf("%s, line %d: %q is a comment, not the ID of a peer: for an ID write HOST:PORT#ID without a space", f.name, entry.Line, entry.LineComment))
+			return fmt.Errorf("%s, line %d: %q is a comment, not the ID of a peer: for an ID write HOST:PORT#ID without a space; "+
+				"if the cluster has already run with this list, remove the comment instead, because each node must keep its ID", f.name, entry.Line, entry.LineComment)
 		}
 	}
-	return warnings
+	return nil
 }
 
 // yamlValue returns a setting in the format of its flag.
