@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"crypto/tls"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 const (
@@ -20,8 +22,13 @@ const (
 func TestPermanentInstallation(t *testing.T) {
 	t.Parallel()
 	_, settings := documentedBlock(t, "install.md", "A permanent installation")
-	settings = strings.ReplaceAll(settings, "/etc/stile/secret", fileWith(t, "the-secret-of-the-clients"))
-	file := fileWith(t, settings)
+	ca := testca.New(t, "ours")
+	cert, key := ca.Issue("n1", []string{"lock1.example"}, nil)
+	file := fileWith(t, strings.NewReplacer(
+		"/etc/stile/secrets/n1.pem", cert, "/etc/stile/secrets/n1.key", key,
+		"/etc/stile/secrets/clients", fileWith(t, "the-secret-of-the-clients"),
+		"/etc/stile/secrets/admin", fileWith(t, "the-secret-of-the-operators"),
+	).Replace(settings))
 	checkSettings(t, file)
 
 	defaults := withoutPeers(t, stiled)
@@ -33,7 +40,7 @@ func TestPermanentInstallation(t *testing.T) {
 	start := func() *rig.Conn {
 		c.start(1)
 		c.active(1)
-		conn := c.dial(1)
+		conn := rig.NewConn(tls.Client(c.dial(1).Conn, &tls.Config{RootCAs: ca.Pool, ServerName: "lock1.example"}))
 		answers(t, conn, "H 1 test the-secret-of-the-clients", "H ")
 		return conn
 	}

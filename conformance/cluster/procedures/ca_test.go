@@ -1,7 +1,6 @@
 package procedures
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stile-lock/stile/protocol/testca"
@@ -27,25 +26,13 @@ func (change caChange) follow(t *testing.T, mode string) *cluster {
 		settings += "tls-client-ca: " + secretsDir + "/" + caFile
 	}
 	c := newCluster(t, mode, settings)
-	issueToNodes := func(ca *testca.CA) {
-		for _, n := range c.list {
-			host, _, _ := strings.Cut(n.Advertise, ":")
-			ca.IssueTo(c.nodeFile(n, nodeCert), c.nodeFile(n, nodeKey), "node", []string{host}, nil)
-		}
-	}
 	issueToClients := func(ca *testca.CA) {
 		if change.mutual {
 			ca.IssueTo(c.clientsFile(clientCert), c.clientsFile(clientKey), "backup", nil, nil)
 		}
 	}
-	trustOnly := func(ca *testca.CA) {
-		c.giveNodes(caFile, c.read(ca.File))
-		c.giveClients(caFile, c.read(ca.File))
-	}
-	oldCA, newCA := testca.New(t, "old"), testca.New(t, "new")
+	oldCA, newCA := c.ca, testca.New(t, "new")
 	both := c.read(oldCA.File) + c.read(newCA.File)
-	trustOnly(oldCA)
-	issueToNodes(oldCA)
 	issueToClients(oldCA)
 	c.setUp()
 
@@ -59,9 +46,9 @@ func (change caChange) follow(t *testing.T, mode string) *cluster {
 		}},
 		{"Restart each client that doesn't get these files from environment variables.", func() { c.restartClients(readsFilesOnce) }},
 		{"Give every node a certificate from the new CA. Wait until each node logs `changed file reloaded`.", func() {
-			c.awaitReload("", func() { issueToNodes(newCA) })
+			c.awaitReload("", func() { c.issueToNodes(newCA) })
 		}},
-		{"Remove the old CA from the CA files.", func() { trustOnly(newCA) }},
+		{"Remove the old CA from the CA files.", func() { c.trustOnly(newCA) }},
 	})
 	return c
 }

@@ -61,16 +61,13 @@ func (p *pair) dial() *client.Client {
 	return dialed
 }
 
-// readFiles turns on TLS and mTLS if the clients have been given the files for that.
+// readFiles turns on mTLS if the clients have been given the files for that.
 func (p *pair) readFiles(context.Context) (string, *tls.Config, error) {
 	secret, err := client.ReadSecretFile(p.c.clientsFile(p.c.clientFile))
 	if err != nil {
 		return "", nil, err
 	}
 	pool, err := client.ReadCAFile(p.c.clientsFile(caFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return secret, nil, nil
-	}
 	if err != nil {
 		return "", nil, err
 	}

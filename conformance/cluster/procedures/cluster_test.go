@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 // The names of the secret files, as in the manual.
@@ -29,6 +30,7 @@ type cluster struct {
 	t     *testing.T
 	mode  string
 	dir   string
+	ca    *testca.CA  // of the first certificates
 	list  []*rig.Node // the nodes in peers
 	pairs []*pair
 
@@ -37,13 +39,13 @@ type cluster struct {
 	operatorFile string // the secret for stile status
 }
 
-// newCluster gives each machine the settings and its own copies of the secrets. It starts no node.
+// newCluster gives each machine the settings, a certificate and its own copies of the secrets. It starts no node.
 func newCluster(t *testing.T, mode, settings string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, mode: mode, dir: t.TempDir(), clientFile: clientSecret, operatorFile: adminSecret}
 	flags := []string{
 		"--replication=" + mode,
-		// The manual's admin port asks for a secret, because it is not on loopback.
+		// The manual's admin port asks for a secret, and the rig's does not.
 		"--admin-require-secret",
 		// A busy machine must cause no split brain.
 		"--heartbeat=500ms", "--failure-timeout=4s", "--startup-timeout=15s",
@@ -66,7 +68,23 @@ func newCluster(t *testing.T, mode, settings string) *cluster {
 		c.giveNodes(name, secret)
 		c.giveClients(name, secret)
 	}
+	c.ca = testca.New(t, "first")
+	c.trustOnly(c.ca)
+	c.issueToNodes(c.ca)
 	return c
+}
+
+func (c *cluster) trustOnly(ca *testca.CA) {
+	c.t.Helper()
+	c.giveNodes(caFile, c.read(ca.File))
+	c.giveClients(caFile, c.read(ca.File))
+}
+
+func (c *cluster) issueToNodes(ca *testca.CA) {
+	for _, n := range c.Nodes() {
+		host, _, _ := strings.Cut(n.Advertise, ":")
+		ca.IssueTo(c.nodeFile(n, nodeCert), c.nodeFile(n, nodeKey), "node", []string{host}, nil)
+	}
 }
 
 // setUp starts the nodes of the list, and then the clients.

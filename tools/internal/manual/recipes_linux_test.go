@@ -11,6 +11,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/need"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 // The exit statuses of the stand-in and of stile.
@@ -206,14 +207,16 @@ func testDaemon(t *testing.T, programs string) {
 func testCrontab(t *testing.T, programs string) {
 	secret := filepath.Join(t.TempDir(), "clients")
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-clients"), 0o600))
-	m := newMachine(t, programs, "", []string{"nightly", "sync", "dump", "upload"}, "--secret-file", secret)
+	ca := testca.New(t, "ours")
+	cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
+	m := newMachine(t, programs, "", []string{"nightly", "sync", "dump", "upload"}, "--secret-file", secret, "--tls-cert", cert, "--tls-key", key)
 	page, err := os.ReadFile(filepath.Join(root, "docs/cron-jobs.md"))
 	ok(t, err)
 	install := regexp.MustCompile("`sudo (install .*)`").FindSubmatch(page)
 	if install == nil {
 		t.Fatal("the page doesn't say how the secret gets to the machine")
 	}
-	m.want(t, "cp "+secret+" . && USER=$(id -u) && "+string(install[1]), 0, nil)
+	m.want(t, "cp "+secret+" . && cp "+ca.File+" ca.pem && USER=$(id -u) && "+string(install[1]), 0, nil)
 
 	crontab := recipe(t, "docs/cron-jobs.md", "0 4 * * *")
 	variables := regexp.MustCompile(`(?m)^\w+=.*\n`).FindAllString(crontab, -1)
