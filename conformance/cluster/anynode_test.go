@@ -59,7 +59,7 @@ func TestForwardedAdminRequestsGetNoRight(t *testing.T) {
 		{2, "POST /break", "active", "Stile-Secret: of-the-standby", 401, "wrong"},
 		{2, "POST /break", "active", "", 401, "missing"},
 		{3, "GET /keys", "active", "", 200, `"active": true`},
-		{3, "GET /keys", "active", "X-Forwarded-For: 192.0.2.1", 401, "missing"},
+		{3, "GET /keys", "active", "Via: 1.1 stiled", 401, "missing"},
 		{3, "GET /keys?a;b", "active", "", 400, "semicolon"},
 		{3, "GET /keys", "1", "", 200, `"node": "` + c.Node(2).Advertise},
 		{3, "GET /keys", "2", "", 200, `"node": "` + c.Node(3).Advertise},

@@ -143,7 +143,7 @@ func TestDocumentedSettingsForProxies(t *testing.T) {
 	t.Parallel()
 	_, forwarding := documentedBlock(t, "proxies.md", "Client libraries and the command line")
 	_, overHTTP := documentedBlock(t, "proxies.md", "The HTTP API")
-	settings := strings.ReplaceAll(forwarding+overHTTP, "/etc/stile/secrets/clients", fileWith(t, rand.Text()))
+	settings := strings.ReplaceAll("state-dir: /var/lib/stile\n"+forwarding+overHTTP, "/etc/stile/secrets/clients", fileWith(t, rand.Text()))
 	checkSettings(t, fileWith(t, settings))
 }
 

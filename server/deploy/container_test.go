@@ -109,7 +109,8 @@ func TestDockerRun(t *testing.T) {
 	if line == nil {
 		t.Fatal("docs/install.md has no docker run")
 	}
-	c := settings(t, strings.Fields(line[2]), nil, strings.NewReplacer())
+	env := map[string]string{"STILE_STATE_DIR": "/var/lib/stile"} // the image's
+	c := settings(t, strings.Fields(line[2]), env, strings.NewReplacer())
 	if c.Replication != "sync" || !strings.Contains(line[1], "-v stile:/var/lib/stile") {
 		t.Errorf("a restart of the container frees its locks: %s", line[0])
 	}

@@ -34,7 +34,7 @@ func TestCheck(t *testing.T) {
 		flags []string
 	}{
 		"loopback":          {"127.0.0.1", nil},
-		"everywhere":        {"", []string{secret}},
+		"everywhere":        {"", []string{secret, "--plaintext"}},
 		"loopback with TLS": {"127.0.0.1", []string{"--tls-cert=" + cert, "--tls-key=" + key}},
 		"TLS":               {"0.0.0.0", []string{"--tls-cert=" + cert, "--tls-key=" + key, secret}},
 		"mTLS":              {"0.0.0.0", []string{"--tls-cert=" + cert, "--tls-key=" + key, "--tls-client-ca=" + ca.File, "--proxy-protocol", secret}},

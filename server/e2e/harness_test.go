@@ -195,7 +195,7 @@ func (n *node) on(t *testing.T) *node {
 }
 
 func stiledCmd(bin, dir string, flags ...string) *exec.Cmd {
-	return rig.Command(bin, dir, append([]string{"--log-level=debug"}, flags...)...)
+	return rig.Command(bin, dir, append([]string{"--log-level=debug", rig.OpenAdmin}, flags...)...)
 }
 
 // state is what the node says of itself.

@@ -60,7 +60,7 @@ func TestReload(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(secret, "first-secret\n")
+	write(secret, "first-secret\nkept-secret\n")
 	n := start(t, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File, "--secret-file", secret)
 	mine, mineKey := ca.Issue("client", nil, nil)
 	pair, err := tls.LoadX509KeyPair(mine, mineKey)
@@ -76,7 +76,7 @@ func TestReload(t *testing.T) {
 		return talk(t, nc), nc.ConnectionState().PeerCertificates[0].SerialNumber.Text(16)
 	}
 	old, serial := dial()
-	old.ask("H 1 me first-secret", "H 1 ")
+	old.ask("H 1 me kept-secret", "H 1 ")
 	old.ask("A k -1 600", "A k ")
 
 	said := func(text string, times int) {
@@ -88,7 +88,7 @@ func TestReload(t *testing.T) {
 		}
 	}
 	ca.Issue("node", hosts, nil)
-	write(secret, "second-secret\n")
+	write(secret, "second-secret\nkept-secret\n")
 	n.signal(syscall.SIGHUP)
 	said("SIGHUP: reloaded", 2)
 	c, now := dial()
@@ -188,7 +188,7 @@ func TestSecretChanges(t *testing.T) {
 	n := start(t, "--secret-file", secret)
 	check := func(secret string, in bool) {
 		t.Helper()
-		hello, code := "H 1 ", 404 // nobody holds it
+		hello, code := "H 1 ", 200
 		if !in {
 			hello, code = "E H 1 unauthorized", 401
 		}
@@ -197,8 +197,8 @@ func TestSecretChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		talk(t, nc).ask("H 1 me "+secret, hello)
-		if got, body := ask(t, n.admin, "POST", "/break", secret, `{"key": "k", "token": 1}`); got != code {
-			t.Errorf("/break with %s: %d %s, want %d", secret, got, body, code)
+		if got, body := ask(t, n.admin, "GET", "/keys", secret, ""); got != code {
+			t.Errorf("/keys with %s: %d %s, want %d", secret, got, body, code)
 		}
 	}
 	for i, step := range []struct {

@@ -68,7 +68,7 @@ func TestBannerOfAnAccount(t *testing.T) {
 	ok(t, err)
 	accounts := secretFile(t, fmt.Sprintf("billing: {secret-file: %q, keys: [billing/]}", secretFile(t, "secret-of-billing")))
 	// On a loopback address the page would ask for no secret.
-	ok(t, n.Start("--admin=0.0.0.0:"+port, "--secret-file="+secretFile(t, "secret-of-the-node"), "--accounts-file="+accounts, "--max-held=1"))
+	ok(t, n.Start("--admin=0.0.0.0:"+port, "--plaintext", "--secret-file="+secretFile(t, "secret-of-the-node"), "--accounts-file="+accounts, "--max-held=1"))
 	p := open(t, newBrowser(t), "127.0.0.1:"+port, lightView())
 	p.shows("#auth", "needs a secret")
 	p.do(chromedp.KeyEvent("secret-of-billing" + kb.Enter))

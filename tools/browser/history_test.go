@@ -18,7 +18,7 @@ func TestAnAccountSeesItsKeysAndHistory(t *testing.T) {
 	ok(t, err)
 	accounts := secretFile(t, fmt.Sprintf("billing: {secret-file: %q, keys: [billing/]}", secretFile(t, "secret-of-billing")))
 	// On a loopback address the page would ask for no secret.
-	ok(t, n.Start("--admin=0.0.0.0:"+port, "--secret-file="+secretFile(t, "secret-of-the-node"), "--accounts-file="+accounts))
+	ok(t, n.Start("--admin=0.0.0.0:"+port, "--plaintext", "--secret-file="+secretFile(t, "secret-of-the-node"), "--accounts-file="+accounts))
 	conn, err := rig.Dial(n.Advertise)
 	ok(t, err)
 	defer func() { _ = conn.Close() }()

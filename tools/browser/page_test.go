@@ -259,14 +259,14 @@ func TestSecret(t *testing.T) {
 	n := c.Node(1)
 	_, port, err := net.SplitHostPort(n.Admin)
 	ok(t, err)
-	ok(t, n.Start("--admin=0.0.0.0:"+port, "--admin-secret-file="+secretFile(t, "for-admins"), "--read-secret-file="+secretFile(t, "für-alle")))
+	ok(t, n.Start("--admin=0.0.0.0:"+port, "--plaintext", "--admin-secret-file="+secretFile(t, "for-admins"), "--read-secret-file="+secretFile(t, "für-alle")))
 	p := open(t, newBrowser(t), "127.0.0.1:"+port, view(800, 700))
 	p.shows("#auth", "needs a secret")
 	p.shows("#feed", "Secret needed")
 	p.picture("secret")
 	// The field has the focus.
 	p.do(chromedp.KeyEvent("wrong" + kb.Enter))
-	p.shows("#auth-error", "The secret is wrong.")
+	p.shows("#auth-error", "The secret is wrong: this request needs the secret from the node's --read-secret-file or --admin-secret-file.")
 	p.do(chromedp.KeyEvent("für-alle" + kb.Enter))
 	p.shows("#active h2", "is active")
 	if text := p.text("#auth"); text != "" {

@@ -51,7 +51,7 @@ func TestProxyWithPassword(t *testing.T) {
 		n := startNode(t).Node(1)
 		_, port, err := net.SplitHostPort(n.Admin)
 		ok(t, err)
-		ok(t, n.Start("--admin=0.0.0.0:"+port, "--admin-secret-file="+secretFile(t, "for-admins")))
+		ok(t, n.Start("--admin=0.0.0.0:"+port, "--plaintext", "--admin-secret-file="+secretFile(t, "for-admins")))
 		p := open(t, browser, "operator:open@"+behind(t, "127.0.0.1:"+port, guard))
 		p.shows("#auth", "needs a secret")
 		p.do(chromedp.KeyEvent("for-admins" + kb.Enter))

@@ -174,12 +174,15 @@ func (n *Node) Args(flags ...string) []string {
 	if peers == "" {
 		peers = n.c.Addrs()
 	}
-	args := []string{"--listen", n.Listen, "--admin", n.Admin, "--peers", peers, "--state-dir", n.StateDir()}
+	args := []string{"--listen", n.Listen, "--admin", n.Admin, "--peers", peers, "--state-dir", n.StateDir(), OpenAdmin}
 	if n.Advertise != n.Listen {
 		args = append(args, "--advertise", n.Advertise)
 	}
 	return append(append(args, n.c.opts.Flags...), flags...)
 }
+
+// OpenAdmin is the flag that lets Status, which has no secret, read a node whose clients must authenticate.
+const OpenAdmin = "--admin-require-secret=false"
 
 // Start starts the node, and returns when it listens. Flags given here win.
 func (n *Node) Start(flags ...string) error {

@@ -10,9 +10,9 @@
 #     timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'
 #
 # The node reloads changed files in /etc/stile/secrets within 10 s, or at once on
-# `systemctl reload stiled`. No client is disconnected; `journalctl -u stiled` says what
-# was reloaded. To change the cluster secret, replace it on all nodes within a minute and
-# don't restart them: nodes with different secrets reject each other.
+# `systemctl reload stiled`. It closes the connections that use a removed secret, and
+# `journalctl -u stiled` says what was reloaded. To change the cluster secret, replace it on all
+# nodes within a minute and don't restart them: nodes with different secrets reject each other.
 
 # A single node that serves this machine.
 listen: 127.0.0.1:5625
@@ -26,8 +26,8 @@ state-dir: /var/lib/stile
 #
 #replication: quorum
 
-# For clients on other machines: an address that they reach, and a secret that they must
-# give. Files in /etc/stile/secrets are readable by root and the group stile:
+# For clients on other machines: an address that they reach, a secret that they must
+# give, and TLS, which follows. Files in /etc/stile/secrets are readable by root and the group stile:
 #
 #   head -c 24 /dev/urandom | base64 | tr -d '/+=' |
 #     install -m 640 -g stile /dev/stdin /etc/stile/secrets/clients
@@ -37,17 +37,34 @@ state-dir: /var/lib/stile
 #listen: 10.0.0.1:5625
 #secret-file: /etc/stile/secrets/clients
 
-# A separate secret for operators who may force-release locks. Without it, the clients'
-# secret is enough.
+# TLS, for clients, nodes and the admin port beyond this machine: the certificate of this
+# node, followed by its intermediates; its key; the authority of clients' and nodes'
+# certificates. In a cluster, stop all nodes before you turn TLS on or off, which frees all
+# locks in async mode. The group stile can't read certbot's files, so copy them in
+# its deploy hook:
+#
+#   cd "$RENEWED_LINEAGE" && install -m 640 -g stile fullchain.pem /etc/stile/secrets/node.pem &&
+#     install -m 640 -g stile privkey.pem /etc/stile/secrets/node.key
+#
+#tls-cert: /etc/stile/secrets/node.pem
+#tls-key: /etc/stile/secrets/node.key
+#tls-client-ca: /etc/stile/secrets/ca.pem
+
+# Instead of TLS, if nobody else can read the network's traffic: secrets cross it in clear
+# text. The clients then need STILE_PLAINTEXT=true.
+#
+#plaintext: true
+
+# A secret for operators, who need it to break locks and to move the active role.
 #
 #admin-secret-file: /etc/stile/secrets/admin
 
-# A read-only secret for Prometheus and dashboards, if `admin` is an address that other
-# machines reach.
+# A read-only secret for `stile status`, Prometheus and dashboards.
 #
 #read-secret-file: /etc/stile/secrets/read
 
-# If a proxy on this machine publishes `admin`: requests over loopback need a secret too.
+# Admin requests over loopback need a secret too. That is the default if clients must
+# authenticate. Otherwise set it before a proxy on this machine publishes `admin`.
 #
 #admin-require-secret: true
 
@@ -106,16 +123,3 @@ state-dir: /var/lib/stile
 # node that may lack locks waits 30s. Allow for the time that the network needs after a reboot.
 #
 #startup-timeout: 30s
-
-# TLS, for clients, nodes and the admin port beyond this machine: the certificate of this
-# node, followed by its intermediates; its key; the authority of clients' and nodes'
-# certificates. In a cluster, stop all nodes before you turn TLS on or off, which frees all
-# locks in async mode. The group stile can't read certbot's files, so copy them in
-# its deploy hook:
-#
-#   cd "$RENEWED_LINEAGE" && install -m 640 -g stile fullchain.pem /etc/stile/secrets/node.pem &&
-#     install -m 640 -g stile privkey.pem /etc/stile/secrets/node.key
-#
-#tls-cert: /etc/stile/secrets/node.pem
-#tls-key: /etc/stile/secrets/node.key
-#tls-client-ca: /etc/stile/secrets/ca.pem

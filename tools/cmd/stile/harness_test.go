@@ -95,7 +95,7 @@ func startNode(t *testing.T, args ...string) *node {
 
 func (n *node) start(t *testing.T, dir string, args ...string) {
 	t.Helper()
-	s := rig.Serve(t, rig.Command(stiled, dir, append([]string{"--listen", n.addr}, args...)...))
+	s := rig.Serve(t, rig.Command(stiled, dir, append([]string{"--listen", n.addr, rig.OpenAdmin}, args...)...))
 	n.cmd, n.admin, n.kill = s.Cmd, s.Admin, s.Kill
 }
 

@@ -54,3 +54,27 @@ func TestBreakOnANodeWithOnlyAccounts(t *testing.T) {
 	run(t, n.env(), "break", "b/k", "--yes", "--token", token).want(t, 125, "the secret of the holder's account with --secret-file")
 	run(t, n.env(), "break", "b/k", "--yes", "--token", token, "--secret-file", secret).want(t, 0, "b/k is broken")
 }
+
+func TestCommandsSayWhichSecretTheyLack(t *testing.T) {
+	t.Parallel()
+	clients, admin := "--secret-file="+secretFile(t, "clients"), "--admin-secret-file="+secretFile(t, "operators")
+	const require = "--admin-require-secret" // the harness turns the default off
+	toBreak := []string{"break", "k", "--token=7", "--yes"}
+
+	env := startNode(t, require, clients, admin).env()
+	for _, command := range []string{"status", "keys", "history", "accounts", "old-secrets"} {
+		run(t, env, command).want(t, 125, "a secret is missing", "the node's --admin-secret-file", "STILE_ADMIN_SECRET_FILE")
+	}
+	run(t, env, "status", clients).want(t, 125, "the secret is that of the clients", "the node's --admin-secret-file")
+	run(t, env, "status", admin).want(t, 0)
+	run(t, env, "handoff").want(t, 125, "A handoff needs the admin secret")
+	run(t, env, toBreak...).want(t, 125, "A break needs the admin secret")
+
+	env = startNode(t, require, clients).env()
+	run(t, env, "status").want(t, 125, "the node's --secret-file")
+	run(t, env, "status", clients).want(t, 0)
+	run(t, env, append(toBreak, clients)...).want(t, 125, "needs the admin secret", "stile release k --token 7 --secret-file")
+
+	accounts := secretFile(t, "billing: {secret-file: "+secretFile(t, "of-billing")+", keys: b/}")
+	run(t, startNode(t, require, "--accounts-file", accounts).env(), "status").want(t, 125, "--read-secret-file")
+}

@@ -291,7 +291,7 @@ func TestKeysAndBreak(t *testing.T) {
 func TestWrongAdminSecrets(t *testing.T) {
 	right, wrong := secretFile(t, "operators"), secretFile(t, "guess")
 	for _, admin := range []string{"127.0.0.1:0", "0.0.0.0:0"} {
-		n := startNode(t, "--admin-secret-file", right, "--admin", admin)
+		n := startNode(t, "--admin-secret-file", right, "--admin", admin, "--plaintext")
 		_, port, err := net.SplitHostPort(n.admin)
 		if err != nil {
 			t.Fatal(err)
@@ -301,7 +301,7 @@ func TestWrongAdminSecrets(t *testing.T) {
 			return run(t, env, "break", "k", "--token", "7", "--yes", "--admin-secret-file", secret)
 		}
 		for range 12 {
-			give(wrong).want(t, 125, "missing or wrong")
+			give(wrong).want(t, 125, "the secret is wrong", "--admin-secret-file")
 		}
 		give(right).want(t, 123, "not held")
 	}
@@ -497,17 +497,17 @@ func TestBench(t *testing.T) {
 
 // TLS and certificates for both ports of a node.
 func TestTLS(t *testing.T) {
-	secret := secretFile(t, "clients")
+	secret, admin := secretFile(t, "clients"), secretFile(t, "operators")
 	ca, stranger := testca.New(t, "ours"), testca.New(t, "other")
 	cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
 	mine, mineKey := ca.Issue("me", nil, nil)
-	n := startNode(t, "--secret-file", secret, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File, "--admin", "0.0.0.0:0")
+	n := startNode(t, "--secret-file", secret, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File, "--admin", "0.0.0.0:0", "--admin-secret-file", admin)
 	_, port, err := net.SplitHostPort(n.admin)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	base := []string{"STILE_ADDRS=" + n.addr, "STILE_ADMIN_ADDRS=https://127.0.0.1:" + port, "STILE_SECRET_FILE=" + secret, "STILE_RETRY_FOR=200ms"}
+	base := []string{"STILE_ADDRS=" + n.addr, "STILE_ADMIN_ADDRS=https://127.0.0.1:" + port, "STILE_SECRET_FILE=" + secret, "STILE_ADMIN_SECRET_FILE=" + admin, "STILE_RETRY_FOR=200ms"}
 	me := append(base, "STILE_TLS_CA="+ca.File, "STILE_TLS_CERT="+mine, "STILE_TLS_KEY="+mineKey)
 	run(t, me, "lock", "k", "--", "sh", "-c", "echo under; exit 4").want(t, 4, "under")
 	token := strings.TrimSpace(run(t, me, "acquire", "k", "--lease", "1m").stdout)

@@ -24,10 +24,6 @@ type setting struct {
 // Only the values are sent, which keeps the handshake in a small packet. So add a new setting at the end, and
 // never remove one. No value may depend on the content of a secret.
 func sharedSettings(c *config.Config) []setting {
-	adminSecrets := 0
-	if c.AdminSecretFile != "" {
-		adminSecrets = len(c.AdminSecrets.All())
-	}
 	var failback any = c.FailbackDelay
 	if c.FailbackDelay < 0 {
 		failback = "manual"
@@ -60,7 +56,7 @@ func sharedSettings(c *config.Config) []setting {
 		{"the checksum of --audit-prefixes", checksum(c.AuditPrefixes)},
 		{"--admin-require-secret", onOrOff(c.AdminRequireSecret)},
 		{"the number of secrets in --secret-file", len(c.Secrets.All())},
-		{"the number of secrets in --admin-secret-file", adminSecrets},
+		{"the number of secrets in --admin-secret-file", len(c.AdminSecrets.All())},
 		{"the number of secrets in --read-secret-file", len(c.ReadSecrets.All())},
 		{"the checksum of the CAs in --tls-client-ca", checksum(clientCAs)},
 		{"the checksum of the CAs in --tls-ca", checksum(peerCAs)},

@@ -13,7 +13,7 @@ import (
 func TestEachSettingIsComparedOrMayDiffer(t *testing.T) {
 	notInHandshake := slices.Concat(
 		// These belong to one node.
-		[]string{"File", "Listen", "Advertise", "Admin", "StateDir", "TLSKey", "Insecure", "LogLevel", "LogFormat"},
+		[]string{"File", "Listen", "Advertise", "Admin", "StateDir", "TLSKey", "Plaintext", "Insecure", "LogLevel", "LogFormat"},
 		[]string{"StartupTimeout", "StopTimeout", "HelloTimeout", "HandshakeTimeout", "MaxClusterVersion"},
 		// These are commands.
 		[]string{"DiscardLog", "ForceNewCluster", "Check", "Version"},

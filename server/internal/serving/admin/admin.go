@@ -42,12 +42,13 @@ type Config struct {
 
 	// Secrets allow every request. Without them no lock can be broken.
 	Secrets *secrets.Set
-	// ReadSecrets allow requests that change nothing. Without these and Secrets,
-	// everybody who reaches the port can read.
+	// ReadSecrets allow requests that change nothing.
 	ReadSecrets *secrets.Set
-	// ClientSecrets are those of the client port. They count as no secret, and not as a wrong one.
+	// ClientSecrets are those of the client port. Without Secrets, they are read secrets. Otherwise they count
+	// as no secret, and not as a wrong one.
 	ClientSecrets *secrets.Set
-	// RequireSecret turns off the trust in requests over loopback.
+	// RequireSecret refuses every read without a secret. Otherwise a request over loopback needs none, and
+	// neither does any request to a node that has no secret to ask for.
 	RequireSecret bool
 	// Accounts have secrets that show and break their own locks; may be nil.
 	Accounts *accounts.Registry
@@ -105,7 +106,6 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}}
 	s.listings, s.quickReads = newTurns(), newTurns()
 	s.http = &http.Server{
-		ConnContext:       withConn,
 		ReadHeaderTimeout: proxyproto.Patience(cfg.ProxyProtocol, 5*time.Second),
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,

@@ -66,7 +66,7 @@ func TestAccountsAreReloaded(t *testing.T) {
 	clean(t)
 	write := accountsDir(t)
 	path := write("accounts.yaml", "\ufeff# ours\r\n\r\nbilling:\r\n  secret-file: billing\r\n  keys:\r\n  - billing/\r\n  max-lease: 1h\r\n")
-	c := parse(t, "--accounts-file", path, "--listen", "0.0.0.0:1")
+	c := parse(t, "--accounts-file", path, "--listen", "0.0.0.0:1", "--plaintext", stateDir)
 	a, digest := c.Accounts.BySecret([]byte("billing-secret")), string(c.Accounts.Digest())
 	if a == nil || a.Rules().MaxLease != time.Hour || !a.Rules().Allows([]byte("billing/1"), false) {
 		t.Fatalf("the account is %+v", a)

@@ -59,7 +59,7 @@ func TestPeers(t *testing.T) {
 		{[]string{"--peers=127.0.1.1:5625,127.0.1.2:5625", "--listen=127.0.0.1:5625", "--advertise=127.0.1.2:5625"}, "127.0.1.1:5625#0,127.0.1.2:5625#1", 1},
 		{[]string{"--peers=node1:5625,node2:5625", "--listen=127.0.0.1:5625", "--advertise=node1:5625"}, "node1:5625#0,node2:5625#1", 0},
 	} {
-		c := parse(t, tt.args...)
+		c := parse(t, append(tt.args, stateDir)...)
 		if c.PeerList.String() != tt.list || c.Self != tt.self {
 			t.Errorf("%q: %v, this is %d, want %s and %d", tt.args, c.PeerList, c.Self, tt.list, tt.self)
 		}
@@ -158,7 +158,7 @@ func TestClusterWarnings(t *testing.T) {
 		{[]string{"--peers=127.0.0.1:1,127.0.0.1:5625"}, nil},
 		{[]string{"--peers=127.0.0.1:1,127.0.0.1:5625", "--replication=sync"}, nil},
 		{[]string{"--peers=127.0.0.1:1,127.0.0.1:5625", "--insecure"}, nil},
-		{beyond("--secret-file="+secret, "--cluster-secret-file="+secret), nil},
+		{beyond("--secret-file="+secret, "--cluster-secret-file="+secret, "--plaintext"), nil},
 		{beyond("--secret-file="+secret, "--insecure"), []string{"INSECURE: :5625 is reachable from other machines, and everybody who reaches it can join the cluster"}},
 		{beyond("--cluster-secret-file="+secret, "--insecure"), []string{"need no secret"}},
 		{beyond("--insecure"), []string{"need no secret", "join the cluster"}},
@@ -174,7 +174,7 @@ func TestClusterWarnings(t *testing.T) {
 		{[]string{"--peers=node1:5625", "--advertise=node1:5625"}, nil},
 		{[]string{"--peers=unknown1:5625,unknown2:5625", "--advertise=unknown1:5625"}, nil},
 	} {
-		c := parse(t, tt.args...)
+		c := parse(t, append(tt.args, stateDir)...)
 		ok := len(c.Warnings) == len(tt.want)
 		for i := range min(len(c.Warnings), len(tt.want)) {
 			ok = ok && strings.Contains(c.Warnings[i], tt.want[i])
@@ -234,7 +234,7 @@ func TestLoopbackAmongOtherMachines(t *testing.T) {
 	}
 	// What it says to write works, and so does a cluster on one machine.
 	for _, args := range [][]string{
-		{three, "--listen=:5625", "--advertise=lock1:5625", "--insecure"},
+		{three, "--listen=:5625", "--advertise=lock1:5625", "--insecure", stateDir},
 		{"--peers=lock1:5625,localhost:5626", "--listen=lock1:5625"},
 		{"--peers=lock1:5625", "--listen=lock1:5625"},
 	} {

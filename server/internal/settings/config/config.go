@@ -39,7 +39,7 @@ type Config struct {
 	Advertise string `placeholder:"HOST:PORT" help:"Address at which clients and other nodes reach this node, if it differs from --listen."`
 	Admin     string `default:"127.0.0.1:5626" placeholder:"HOST:PORT" help:"Address of the status page and the admin API, or off to disable both. The routes are /, /healthz, /readyz, /active, /status, /keys, /history, /metrics, /overview, /accounts, /old-secrets, /break, /soft-break and /handoff. Default: ${default}."`
 	HTTP      string `name:"http" placeholder:"HOST:PORT" help:"Address of the HTTP API for locks. It uses the same secret and TLS settings as --listen. Default: none."`
-	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the locks, and for the data that keeps fencing tokens rising across restarts. Each node needs its own directory. Default: ${default}."`
+	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the locks, and for the data that keeps fencing tokens rising across restarts. Each node needs its own directory. Default: ${default}, but only for a node that listens on loopback."`
 
 	ListenForward string `placeholder:"HOST:PORT" help:"Address of the forwarding listener, for use behind a load balancer or a Kubernetes Service. On this address, a standby forwards connections to the active node instead of redirecting clients. It uses the same secret and TLS settings as --listen. Default: none."`
 
@@ -88,11 +88,11 @@ type Config struct {
 	TLSCA            string        `name:"tls-ca" placeholder:"FILE" help:"PEM file with the CA certificates that this node trusts when it connects to its peers. Default: --tls-client-ca if that is set, otherwise the system's CAs."`
 	HandshakeTimeout time.Duration `default:"10s" help:"How long a TLS handshake may take, from 1s to 1m. Default: ${default}."`
 
-	AdminSecretFile string `placeholder:"FILE" help:"File with the secret for the admin API. Requests over loopback need the secret only for /break, /soft-break, /handoff, /old-secrets/close and /debug/pprof/. A second line may hold a second secret. Default: the secret in --secret-file."`
+	AdminSecretFile string `placeholder:"FILE" help:"File with the secret for the admin API. A second line may hold a second secret. Default: none, and the secret in --secret-file then allows what the read secret allows."`
 
-	ReadSecretFile string `placeholder:"FILE" help:"File with a read-only secret for Prometheus and dashboards. It allows all admin requests except /break, /soft-break, /handoff, /old-secrets/close and /debug/pprof/. A second line may hold a second secret. If this file is missing but the node has an admin secret, the node starts with a warning."`
+	ReadSecretFile string `placeholder:"FILE" help:"File with a read-only secret for Prometheus and dashboards. It allows all admin requests except /break, /soft-break, /handoff, /old-secrets/close and /debug/pprof/. A second line may hold a second secret. If this file is missing but the node has an admin or client secret, the node starts with a warning."`
 
-	AdminRequireSecret bool `help:"Require a secret for admin requests over loopback too, except for the health probes. Set this if a local proxy or tunnel leads to the admin API, or if local users must not see all keys."`
+	AdminRequireSecret bool `help:"Require a secret for admin requests over loopback too, except for the health probes. Default: true if clients must authenticate."`
 
 	ClusterSecretFile string `placeholder:"FILE" help:"File with the secret that the nodes use to authenticate each other. All nodes need the same secret."`
 
@@ -109,7 +109,7 @@ type Config struct {
 
 	// Secrets from SecretFile.
 	Secrets *secrets.Set `kong:"-"`
-	// AdminSecrets from AdminSecretFile, by default Secrets.
+	// AdminSecrets from AdminSecretFile.
 	AdminSecrets *secrets.Set `kong:"-"`
 	// ReadSecrets from ReadSecretFile.
 	ReadSecrets *secrets.Set `kong:"-"`
@@ -262,7 +262,11 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	}
 	c.warnOfWord("--state-dir", c.StateDir)
 	c.warnOfWord("--audit-log", c.AuditLog)
-	if err := c.check(); err != nil {
+	isGiven := func(setting string) bool { return onCommandLine(ctx, setting) || from.has(setting) }
+	if !isGiven("admin-require-secret") {
+		c.AdminRequireSecret = c.authenticatesClients()
+	}
+	if err := c.check(isGiven("state-dir")); err != nil {
 		return nil, from.explain(explainOff(parser.Model, err))
 	}
 	counts, warnings := from.environment(parser.Model)
@@ -274,7 +278,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 }
 
 // check validates the values, and reads the files that they name.
-func (c *Config) check() error {
+func (c *Config) check(hasStateDir bool) error {
 	listen, err := address("--listen", c.Listen)
 	if err != nil {
 		return err
@@ -344,6 +348,11 @@ func (c *Config) check() error {
 		return err
 	}
 	if err := c.checkCluster(listen); err != nil {
+		return err
+	}
+	exposed := c.exposedAddress(listen, forward, web, admin)
+	err = cmp.Or(c.checkEncrypted(exposed), c.checkStateDir(exposed, hasStateDir))
+	if err != nil {
 		return err
 	}
 	forwardsOthers := c.ListenForward != "" && !forward.loopback

@@ -547,13 +547,13 @@ func TestBeyondLoopback(t *testing.T) {
 		{[]string{"--listen=:1", "--insecure", "--secret-file", secret}, 0},
 		{[]string{"--admin=:1", "--insecure"}, 1},
 		{[]string{"--listen=:1", "--admin=:2", "--insecure"}, 2},
-		{[]string{"--admin=:1", "--secret-file", secret}, 0}, // which is then the secret of both
+		{[]string{"--admin=:1", "--secret-file", secret}, 0}, // which then reads
 		{[]string{"--admin=:1", "--admin-secret-file", secret}, 0},
 		{[]string{"--admin=:1", "--admin-secret-file", secret, "--insecure"}, 0},
 		{[]string{"--admin=:1", "--read-secret-file", secret}, 0},
 		{[]string{"--insecure"}, 0},
 	} {
-		c := parse(t, tt.args...)
+		c := parse(t, append(tt.args, "--plaintext", stateDir)...)
 		if len(c.Warnings) != tt.warnings {
 			t.Errorf("%q: warnings %q, want %d", tt.args, c.Warnings, tt.warnings)
 		}
@@ -577,8 +577,8 @@ func TestAdminSecretFile(t *testing.T) {
 	testSecretFile(t, "--admin-secret-file", 2, func(c *Config) [][]byte { return c.AdminSecrets.All() })
 	clean(t)
 	clients := "--secret-file=" + file(t, "for-clients\nnew\n")
-	if c := parse(t, clients); lines(c.AdminSecrets.All()) != "for-clients,new" {
-		t.Errorf("without one of its own the admin secret is %q", c.AdminSecrets.All())
+	if c := parse(t, clients); c.AdminSecrets != nil {
+		t.Errorf("without its file the admin secret is %q", c.AdminSecrets.All())
 	}
 	if c := parse(t, clients, "--admin-secret-file="+file(t, "for-admins\n")); lines(c.AdminSecrets.All()) != "for-admins" || lines(c.Secrets.All()) != "for-clients,new" {
 		t.Errorf("the admin secret is %q, the other %q", c.AdminSecrets.All(), c.Secrets.All())

@@ -46,6 +46,12 @@ func (s *sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 	return value, nil
 }
 
+// has reports whether the environment or the file has a setting that is not on the command line.
+func (s *sources) has(setting string) bool {
+	_, ok := s.found[setting]
+	return ok
+}
+
 // Validate implements kong.Resolver.
 func (s *sources) Validate(app *kong.Application) error { return s.file.validate(app) }
 

@@ -78,6 +78,17 @@ func (c *Config) checkPaths(app *kong.Application, placeholder string) error {
 	return nil
 }
 
+// checkStateDir refuses the default state directory for a node that other machines can reach. Started from
+// another working directory, the node would not find its locks, and would grant them again. It needs an absolute StateDir.
+func (c *Config) checkStateDir(exposed string, isGiven bool) error {
+	if exposed == "" || isGiven {
+		return nil
+	}
+	return fmt.Errorf("%s is reachable from other machines, and the default state directory depends on the working directory: "+
+		"give --state-dir with an absolute path, such as /var/lib/stile; if this node has run before, give the directory that it has used, "+
+		"which from this working directory is %s", exposed, c.StateDir)
+}
+
 // warnOfTemporaryStateDir needs an absolute StateDir. With PrivateTmp, as in the packaged unit, a service gets
 // its own /tmp and /var/tmp, which systemd deletes when the service stops. Another unit may keep them, so the node starts.
 func (c *Config) warnOfTemporaryStateDir() {

@@ -18,7 +18,7 @@ func (c *Config) readSecrets() error {
 	for _, s := range c.secretFiles() {
 		*s.set = secrets.NewSet()
 		if s.absent() {
-			c.Warnings = append(c.Warnings, s.flag+" "+s.name+" does not exist: until it does, admin requests need the admin secret")
+			c.Warnings = append(c.Warnings, s.flag+" "+s.name+" does not exist: until it does, admin requests need another secret")
 			continue
 		}
 		warning, err := s.read(c.Accounts)
@@ -28,9 +28,6 @@ func (c *Config) readSecrets() error {
 		if warning != "" {
 			c.Warnings = append(c.Warnings, warning)
 		}
-	}
-	if c.AdminSecretFile == "" {
-		c.AdminSecrets = c.Secrets
 	}
 	return nil
 }

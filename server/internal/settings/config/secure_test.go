@@ -33,7 +33,7 @@ func TestTLSSettings(t *testing.T) {
 		with("--tls-client-ca", ca.File, "--listen=:5625"),
 		with("--tls-client-ca", ca.File, "--listen=:5625", "--advertise=10.0.0.1:5625", peers),
 	} {
-		if c := parse(t, args...); len(c.Warnings) > 0 {
+		if c := parse(t, append(args, stateDir)...); len(c.Warnings) > 0 {
 			t.Errorf("%q: %q", args, c.Warnings)
 		}
 	}
@@ -80,7 +80,7 @@ func TestCertificateOfALoneNode(t *testing.T) {
 		{[]string{"--listen=[::]:0", "--insecure"}, ""},
 		{[]string{"--listen=127.0.0.2:5625", "--peers=127.0.0.2:5625"}, "127.0.0.2"},
 	} {
-		c := parse(t, append([]string{"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File}, tt.args...)...)
+		c := parse(t, append([]string{"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File, stateDir}, tt.args...)...)
 		if tt.host == "" && len(c.Warnings) > 0 || tt.host != "" && (len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "is not for "+tt.host+",")) {
 			t.Errorf("%q: %q", tt.args, c.Warnings)
 		}
@@ -112,7 +112,7 @@ func TestReload(t *testing.T) {
 	if len(all) != 3 {
 		t.Fatalf("%+v", all)
 	}
-	if r := all[0]; r.Err != nil || r.Accepted != 2 || lines(c.Secrets.All()) != "three,four" || lines(c.AdminSecrets.All()) != "three,four" || len(r.Warnings) != 1 {
+	if r := all[0]; r.Err != nil || r.Accepted != 2 || lines(c.Secrets.All()) != "three,four" || len(r.Warnings) != 1 {
 		t.Errorf("the secret: %+v", r)
 	}
 	if r := all[1]; r.Err == nil || !strings.Contains(r.Err.Error(), cluster) || strings.Contains(r.Err.Error(), "word") || lines(c.ClusterSecret.All()) != "two" {

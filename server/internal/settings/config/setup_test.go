@@ -34,7 +34,7 @@ func TestWarningsOfASetup(t *testing.T) {
 		"--replication=quorum --state-dir=/memory --insecure --http=:5627": inMemory,
 	} {
 		for _, command := range []string{"", " --check"} {
-			warnings := strings.Join(parse(t, strings.Fields(args+command)...).Warnings, "\n")
+			warnings := strings.Join(parse(t, strings.Fields(stateDir+" "+args+command)...).Warnings, "\n")
 			for _, warning := range []string{twoNodes, onePeer, inMemory} {
 				if strings.Contains(warnings, warning) != (warning == want) {
 					t.Errorf("%s%s: want only %q, got\n%s", args, command, want, warnings)

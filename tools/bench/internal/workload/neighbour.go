@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/internal/load"
 )
@@ -59,7 +60,7 @@ func (r *round) loadBesideFlood(report func(mode way, quiet, rising, full *sampl
 	for _, mode := range []string{"async", "quorum"} {
 		w := way{name: mode}
 		nodes := r.stile(3, "--replication", mode,
-			"--accounts-file", filepath.Join(dir, "accounts"), "--cluster-secret-file", filepath.Join(dir, "cluster"))
+			"--accounts-file", filepath.Join(dir, "accounts"), "--cluster-secret-file", filepath.Join(dir, "cluster"), rig.OpenAdmin)
 		quiet, rising := sample{p99: math.NaN()}, sample{p99: math.NaN()}
 		full := r.queue(w.of("flood at its quotas"), nodes, func(t *trial) error {
 			if err := r.besideFlood(t, &quiet, &rising); err != nil {

@@ -616,7 +616,7 @@ function makeKey(k) {
     sharing: element('dt', '', 'Shared with'), others: element('dd', 'mono'), queue: element('ol', 'queue'), rest: element('p', 'soft'),
   };
   p.remedies.append(p.breakCommand,
-    element('p', 'soft', 'A break needs a secret. If the node has none, release the lock, but only if its holder is dead. A holder that still runs would work at the same time as the next holder.'),
+    element('p', 'soft', 'A break needs the admin secret. If the node has none, release the lock, but only if its holder is dead. A holder that still runs would work at the same time as the next holder.'),
     p.releaseCommand);
   p.line.setAttribute('aria-hidden', 'true'); // the list below has the same for screen readers
   p.queue.tabIndex = 0;

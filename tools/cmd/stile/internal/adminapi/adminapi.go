@@ -66,7 +66,7 @@ type Error struct {
 func (e *Error) Error() string {
 	switch {
 	case e.Status == http.StatusUnauthorized && e.Code != "": // without a code it is from a proxy
-		return e.Addr + " refused the request: the secret is missing or wrong; give --admin-secret-file (or --secret-file, if the nodes have no admin secret of their own)"
+		return e.Addr + " refused the request: " + e.Message + "; give it to stile with --admin-secret-file or STILE_ADMIN_SECRET_FILE"
 	case e.Code != "" && e.Message != "":
 		return e.Addr + ": " + e.Code + ": " + e.Message
 	case e.Code != "":

@@ -235,6 +235,9 @@ func Failure(err error) string {
 	if answered && refusal.Status == http.StatusUnauthorized {
 		return "secret refused"
 	}
+	if answered && refusal.Status == http.StatusForbidden {
+		return "request refused"
+	}
 	if TimedOut(err) {
 		return "no answer"
 	}

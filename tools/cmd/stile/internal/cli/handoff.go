@@ -37,7 +37,7 @@ func (*handoffCommand) Help() string {
 
 The new active node keeps the role until it stops or fails, or until the next stile handoff. It does not give the role back to a node of higher priority by itself.
 
-This command always needs a secret: give --admin-secret-file, or --secret-file if the nodes have no separate admin secret.`
+This command always needs the admin secret: give --admin-secret-file.`
 }
 
 func (h *handoffCommand) Run(a *app) error {
@@ -47,7 +47,7 @@ func (h *handoffCommand) Run(a *app) error {
 	}
 	nodes := adminapi.All(a.ctx, api, api.Status)
 	if refusedAll(nodes) {
-		return noNode(nodes)
+		return failed(ExitFailure, "%w\nA handoff needs the admin secret.", noNode(nodes))
 	}
 	var tried []error
 	for _, addr := range likelyFirst(nodes) {

@@ -486,9 +486,9 @@ Without --soft, KEY is granted to the next waiter at once, as if the lease had e
 
 Exit status: 0 if the lock was broken; 1 if the lock was broken, but the standbys have not confirmed the break; 123 if KEY is not held with this token.
 
-The active node logs the break. This command always needs a secret: give --admin-secret-file, or --secret-file if the nodes have no separate admin secret. An account's secret can break only that account's locks.
+The active node logs the break. This command needs the admin secret: give --admin-secret-file. An account's secret can break only that account's locks.
 
-If the nodes have no secret, make sure that the holder is dead, and then run stile release KEY --token N instead.`
+If the nodes have no admin secret, make sure that the holder is dead, and then run stile release KEY --token N instead.`
 }
 
 func (k *breakCommand) Run(a *app) error {
@@ -585,7 +585,7 @@ func breakLock(ctx context.Context, api *adminapi.Client, key adminapi.Key, toke
 	began := time.Now()
 	nodes := adminapi.All(ctx, api, api.Status)
 	if refusedAll(nodes) {
-		return nil, noNode(nodes)
+		return nil, failed(ExitFailure, "%w\nA break needs the admin secret, or the secret of the holder's account.", noNode(nodes))
 	}
 	var tried []error
 	active, unanswered := "", false

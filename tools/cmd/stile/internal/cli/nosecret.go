@@ -23,27 +23,28 @@ const (
 	defaultAdmin = "127.0.0.1:5626"
 )
 
-// noSecretError means that a node has refused a break because the node has no secret.
+// noSecretError means that a node has refused a break because the node has no admin secret.
 type noSecretError struct {
 	admin string
 	node  string // its address for clients, "" if unknown
 }
 
 func (e *noSecretError) Error() string {
-	return "nothing was broken: stile break needs a secret, and the node at " + e.admin + " has none"
+	return "nothing was broken: stile break needs the admin secret, and the node at " + e.admin + " has none"
 }
 
-// hasNoSecret reports whether a break was refused by a node without secrets. Such a node has no code of
+// hasNoSecret reports whether a break was refused by a node without an admin secret. Such a node has no code of
 // its own. But any other node answers a request without a secret with "unauthorized".
 func hasNoSecret(e *adminapi.Error, sentSecret bool) bool {
 	return e.Code == "forbidden" && (!sentSecret || strings.Contains(e.Message, "has none"))
 }
 
-// noSecretAt describes the node without secrets that has this admin address.
+// noSecretAt describes the node without an admin secret that has this admin address.
 func noSecretAt(ctx context.Context, api *adminapi.Client, nodes []adminapi.Answer[adminapi.Status], admin string) error {
 	accounts, err := api.Accounts(ctx, admin, "")
 	if err == nil && len(accounts.Accounts) > 0 { // a release would need a secret, too
-		return failed(ExitFailure, "nothing was broken: the node at %s has no admin secret, so give the secret of the holder's account with --secret-file", admin)
+		return failed(ExitFailure, "nothing was broken: the node at %s has no admin secret, so give the secret of the holder's account with --secret-file. "+
+			"If the holder has no account, make sure that it is dead, and run stile release with the client secret", admin)
 	}
 	e := &noSecretError{admin: admin}
 	for _, n := range nodes {
@@ -70,7 +71,7 @@ func reachable(node, admin string) string {
 	return net.JoinHostPort(u.Hostname(), strconv.Itoa(int(addr.Port())))
 }
 
-// adviseRelease names the command that frees the key without a secret.
+// adviseRelease names the command that frees the key without the admin secret.
 func (k *breakCommand) adviseRelease(a *app, e *noSecretError) error {
 	soft := ""
 	if k.Soft {
