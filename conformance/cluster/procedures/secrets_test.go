@@ -80,13 +80,12 @@ func rotateAccountSecret(t *testing.T, mode string) *cluster {
 		}},
 		{"Give the clients the new secret.", func() { c.giveClients(accountSecret, newSecret) }},
 		{"Restart each client that is not configured with a secret file.", func() { c.restartClients(readsFilesOnce) }},
-		{"`stile old-secrets` lists the connections that still use the old secret.", func() { awaitOldSecrets(string(rereadsFiles)) }},
-		{"Remove the second line, and wait for the reload. New connections now need the new secret, but existing connections stay open.", func() {
-			c.awaitReload("", func() { c.giveNodes(accountSecret, newSecret) })
+		{"Run `stile old-secrets billing --close` with the admin secret. The clients reconnect and keep their locks.", func() {
+			awaitOldSecrets(string(rereadsFiles), "--close")
 		}},
-		{"Close the connections that still use the old secret. This step needs the admin secret.", func() {
-			awaitOldSecrets("", "--close")
-			awaitOldSecrets("No connection")
+		{"Run `stile old-secrets billing`. A client that is still listed lacks the new secret.", func() { awaitOldSecrets("No connection") }},
+		{"Remove the second line. Each node then closes the connections that use the old secret.", func() {
+			c.awaitReload("", func() { c.giveNodes(accountSecret, newSecret) })
 		}},
 	})
 	return c
