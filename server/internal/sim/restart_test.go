@@ -524,11 +524,12 @@ func TestRestartAfterTheSuccessorWasRemoved(t *testing.T) {
 	}
 }
 
-func TestRunsThatLoseNothingWithoutACause(t *testing.T) {
+func TestRunsWithDocumentedExceptions(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a short pause behind a slow link gives split brain":        405372,
 		"the loser of a first term's merge stops":                   405559,
 		"a firewall makes the last peer of an empty node refuse it": 411564,
+		"a peer that loses packets is awaited again and again":      414412,
 	} {
 		if r := Run(Options{Seed: seed, Mode: "sync"}); r.Failure != "" {
 			t.Errorf("%s: %s", name, r.Failure)

@@ -21,10 +21,11 @@ const (
 
 // standstill is the state of these checks.
 type standstill struct {
-	servedAt Time // when a node last served, or an exception applied
-	faultAt  Time // when a fault last began or ended
-	activeAt Time // when a node was last active
-	sick     *sickness
+	servedAt   Time // when a node last served, or an exception applied
+	faultAt    Time // when a fault last began or ended
+	activeAt   Time // when a node was last active
+	relinkedAt Time // see noteLink
+	sick       *sickness
 }
 
 // sickness is a lasting fault of one node in an otherwise healthy cluster.
@@ -68,7 +69,7 @@ func (s *Sim) mayStandStill() bool {
 // one that loses packets keeps doing (edge-cases.md, "Longer outages").
 func (s *Sim) noteLink(l *link) {
 	if s.active() == nil && max(l.from.lossUntil, l.to.lossUntil) > s.now {
-		s.standstill.servedAt = s.now
+		s.standstill.servedAt, s.standstill.relinkedAt = s.now, s.now
 	}
 }
 

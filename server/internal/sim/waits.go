@@ -64,7 +64,7 @@ func (s *Sim) mayAwaitPeers(p *process) bool {
 		q := n.proc
 		return p.position().Compare(q.position()) < 0 && (!q.healthy() || s.missesAPeer(q))
 	})
-	since := max(s.standstill.faultAt, s.standstill.activeAt, p.wokeAt)
+	since := max(s.standstill.faultAt, s.standstill.activeAt, s.standstill.relinkedAt, p.wokeAt)
 	return missing && s.now-since <= s.plan.peerWait && !s.knowsAll(p)
 }
 
