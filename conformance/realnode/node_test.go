@@ -32,7 +32,7 @@ type node struct{ *rig.Single }
 
 func startNode(t *testing.T, args ...string) *node {
 	t.Helper()
-	return &node{rig.Serve(t, rig.Command(stiled, t.TempDir(), args...))}
+	return &node{rig.Serve(t, rig.Command(stiled, t.TempDir(), append(args, rig.OpenAdmin)...))}
 }
 
 type status struct{ Connections, Held, Waiting, Goroutines, Descriptors int }

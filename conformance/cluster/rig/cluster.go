@@ -345,6 +345,9 @@ func (n *Node) Status() (s Status, err error) {
 		return s, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+		return s, fmt.Errorf("node %d answers /status with %s: start it with %s", n.ID, resp.Status, OpenAdmin)
+	}
 	return s, json.NewDecoder(resp.Body).Decode(&s)
 }
 

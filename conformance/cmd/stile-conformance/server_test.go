@@ -172,7 +172,7 @@ func TestServerWithSecretAndLimits(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("open-sesame\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addr, admin := startNode(t, "--secret-file", secret, "--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
+	addr, admin := startNode(t, rig.OpenAdmin, "--secret-file", secret, "--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
 	out, code := judge(t, "server", "--addr", addr, "--secret-file", secret,
 		"--limits", "connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
 	if code != 0 {
@@ -219,6 +219,9 @@ func statusOf(t *testing.T, admin string) (s nodeStatus) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK { // a refusal would read as a node without locks
+		t.Fatalf("/status is answered with %s", resp.Status)
+	}
 	err = json.NewDecoder(resp.Body).Decode(&s)
 	if err != nil {
 		t.Fatal(err)

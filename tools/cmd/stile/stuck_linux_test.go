@@ -38,7 +38,7 @@ func TestHolderIsNamed(t *testing.T) {
 func TestSoftBreak(t *testing.T) {
 	for _, command := range []string{"lock k", "lead k", "once k --every 1h"} {
 		secret := secretFile(t, "sesame")
-		env := append(startNode(t, "--secret-file", secret).env(), "STILE_SECRET_FILE="+secret)
+		env := append(startNode(t, "--admin-secret-file", secret).env(), "STILE_ADMIN_SECRET_FILE="+secret)
 		script, pidFile := jobScript(t, "trap '' TERM; echo $STILE_TOKEN")
 		p := begin(t, env, append(strings.Fields(command), "--lease", "1h", "--grace", "300ms", "--", "sh", script)...)
 		job := awaitJob(t, pidFile)
