@@ -98,7 +98,7 @@ func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
 		cause = splitBrain // the merge has given its place to a holder of the other side
 	case f.rivalled && !d.released && p.hasMerged && s.causeOfRival(f) != "":
 		cause = s.causeOfRival(f)
-	case p.tookOverUnaware(d.by.n, d.at) || p.tookOverBeside(d.by):
+	case p.tookOverUnaware(d.by.n, d.at) || p.tookOverBeside(d.by) || p.tookOverOnLossyLink(d):
 		cause = splitBrain
 	case d.released && p.hasMerged && s.isInGap(d.position):
 		cause = allGone // the cluster has gone on without the release, and has merged an older table since
@@ -130,6 +130,13 @@ func (s *Sim) causeOfRival(f *fate) string {
 func (p *process) tookOverUnaware(n *node, at Time) bool {
 	news := p.contacts.news[n.id]
 	return n != p.n && news > 0 && news < at-heartbeat && p.longPauseAt < news+failureTimeout
+}
+
+// tookOverOnLossyLink reports whether the node that has confirmed a change is still active, behind a link that has lost
+// packets since. Some of its messages may have arrived, but not those that leave the process out.
+func (p *process) tookOverOnLossyLink(d *debt) bool {
+	q := d.by
+	return q != p && !q.dead && q.active() && max(p.n.lossUntil, q.n.lossUntil) > d.at && !p.s.talk(p, q)
 }
 
 // tookOverBeside reports whether the process and another one were both standbys, and have each taken over without a link

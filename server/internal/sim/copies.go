@@ -246,6 +246,16 @@ func (s *Sim) causeOfEnd(f *fate, c copyOf) string {
 	return ""
 }
 
+// noteLapsed is called when the process offers its table. The offer leaves out a lease that has just ended, although the
+// table stands still and records no expiry.
+func (s *Sim) noteLapsed(p *process) {
+	for token, c := range p.grants() {
+		if c.until <= s.now {
+			s.fates.byToken[token].expired = true
+		}
+	}
+}
+
 // stillPromised reports whether a living process has granted or renewed the lease beyond now, and lacks the grant.
 // While it has the grant, the lease may end on the other side of a split.
 func (s *Sim) stillPromised(f *fate) bool {

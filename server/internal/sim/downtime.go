@@ -92,7 +92,7 @@ func (s *Sim) checkDowntime(p *process) {
 		delete(s.history.standing, token) // it may expire a second time (sync-mode.md 5)
 		f := s.fates.byToken[token]
 		d := &f.debt
-		isOwn := d.by != nil && d.by.n == p.n && d.by != p && d.cause == ""
+		isOwn := d.by != nil && d.by.n == p.n && d.directory == p.n.disk.directory && d.by != p && d.cause == ""
 		if !isOwn || f.ended || f.expired || s.fates.ended[f.request] || d.until <= p.n.last.endedAt || p.hasMerged {
 			continue
 		}

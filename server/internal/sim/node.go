@@ -453,6 +453,7 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	case "another node is active too: sending it the changes of this one":
 		p.mergeBegan = p.s.now
 		p.needlessTakeovers++
+		p.s.noteLapsed(p)
 	case "merged another active node's lock table", "merged a standby's lock table", "merge interrupted":
 		p.merges = false
 		p.s.checkMergeLevel(level, attrs)

@@ -526,10 +526,14 @@ func TestRestartAfterTheSuccessorWasRemoved(t *testing.T) {
 
 func TestRunsWithDocumentedExceptions(t *testing.T) {
 	for name, seed := range map[string]uint64{
-		"a short pause behind a slow link gives split brain":        405372,
-		"the loser of a first term's merge stops":                   405559,
-		"a firewall makes the last peer of an empty node refuse it": 411564,
-		"a peer that loses packets is awaited again and again":      414412,
+		"a short pause behind a slow link gives split brain":              405372,
+		"the loser of a first term's merge stops":                         405559,
+		"a firewall makes the last peer of an empty node refuse it":       411564,
+		"a peer that loses packets is awaited again and again":            414412,
+		"a lease ends in the sender of a merge":                           509585,
+		"a node that has lost its disk gets an older lease back":          512232,
+		"a frame is on its way over a slow link when the faults end":      518221,
+		"a standby behind a lossy link takes over beside the active node": 519741,
 	} {
 		if r := Run(Options{Seed: seed, Mode: "sync"}); r.Failure != "" {
 			t.Errorf("%s: %s", name, r.Failure)

@@ -14,6 +14,8 @@ type service struct {
 	lackSince Time // since when there has been no full service
 	wellSince Time
 	partLost  Time // when a link last broke during a merge
+
+	slowDataUntil Time // data is on its way over a slow link, also if the faults have ended early
 }
 
 // wellFor is for how long a cluster without a fault may serve no client, or have no
@@ -31,7 +33,7 @@ func (s *Sim) checkService() {
 	if lacks == "" {
 		v.lackSince = s.now
 	}
-	since := max(v.lackSince, v.wellSince)
+	since := max(v.lackSince, v.wellSince, v.slowDataUntil)
 	if v.partLost > 0 {
 		since = max(since, v.partLost+lostPartWait)
 	}

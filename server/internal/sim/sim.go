@@ -283,7 +283,9 @@ func (s *Sim) timeToSend(from, to, bytes int) Time {
 	at := func(bandwidth int) Time { return Time(bytes) * time.Second / Time(bandwidth) }
 	fast := at(10 << 20)
 	if slowFor := s.slow[from*s.plan.nodes+to] - s.now; slowFor > 0 {
-		return min(at(s.plan.slowBandwidth), slowFor+fast)
+		slow := min(at(s.plan.slowBandwidth), slowFor+fast)
+		s.service.slowDataUntil = max(s.service.slowDataUntil, s.now+slow)
+		return slow
 	}
 	return fast
 }
