@@ -106,6 +106,7 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}}
 	s.listings, s.quickReads = newTurns(), newTurns()
 	s.http = &http.Server{
+		ConnContext:       withConn,
 		ReadHeaderTimeout: proxyproto.Patience(cfg.ProxyProtocol, 5*time.Second),
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,

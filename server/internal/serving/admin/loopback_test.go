@@ -51,24 +51,30 @@ func TestWhichRequestIsLocal(t *testing.T) {
 		addrs = append(addrs, l.Addr().String())
 	}
 	const (
-		direct  = "GET /keys HTTP/1.1\r\nHost: 127.0.0.1:5626"
-		foreign = "GET /keys HTTP/1.1\r\nHost: locks.example"
-		bearer  = "\r\nAuthorization: Bearer "
+		direct = "GET /keys HTTP/1.1\r\nHost: 127.0.0.1:5626"
+		nginx  = "GET /keys HTTP/1.0\r\nHost: 127.0.0.1:5626\r\nConnection: close"
+		bearer = "\r\nAuthorization: Bearer "
 	)
-	local, refused := [4]int{200, 200, 401, 200}, [4]int{200, 401, 401, 401}
+	local, foreign := [4]int{200, 200, 401, 200}, [4]int{200, 401, 401, 401}
 	// The statuses of a node without secrets, with secrets, with RequireSecret, and with accounts only.
 	for head, want := range map[string][4]int{
-		direct:                                  local,
-		"GET /keys HTTP/1.0\r\nHost: localhost": local,
-		"PROXY TCP4 192.0.2.7 192.0.2.9 40000 5626\r\n" + direct: local,
-		direct + bearer + "wrong":                                refused,
-		direct + "\r\nStile-Secret: wrong":                       refused,
+		direct:                                                   local,
+		direct + "\r\nConnection: close":                         local,
+		"GET /keys HTTP/1.0\r\nHost: localhost":                  local,
+		direct + bearer + "wrong":                                foreign,
+		direct + "\r\nStile-Secret: wrong":                       foreign,
 		direct + bearer + "client":                               {200, 200, 401, 401},
 		direct + bearer + "admin":                                {200, 200, 200, 401},
-		direct + "\r\nVia: 1.1 stiled":                           refused,
-		foreign:                                                  {403, 401, 401, 401},
-		foreign + bearer + "client":                              {403, 401, 401, 401},
-		foreign + bearer + "admin":                               {403, 200, 200, 401},
+		nginx:                                                    foreign,
+		nginx + bearer + "client":                                foreign,
+		nginx + bearer + "admin":                                 {200, 200, 200, 401},
+		direct + "\r\nx-forwarded-for: ::1":                      foreign,
+		direct + "\r\nX-Forwarded-For:":                          foreign,
+		direct + "\r\nX-Real-IP: 192.0.2.7":                      foreign,
+		direct + "\r\nForwarded: for=192.0.2.7":                  foreign,
+		direct + "\r\nVia: 1.1 proxy":                            foreign,
+		"PROXY TCP4 192.0.2.7 192.0.2.9 40000 5626\r\n" + direct: foreign,
+		"GET /keys HTTP/1.1\r\nHost: locks.example":              {403, 401, 401, 401},
 		"GET /readyz HTTP/1.0\r\nConnection: close\r\nVia: x":    {200, 200, 200, 200},
 	} {
 		var got [4]int

@@ -12,6 +12,13 @@ func Skip(l net.Listener) net.Listener { return skipper{l, false} }
 // Follow is like Skip, but after the first Read the remote address is that of the proxy's client.
 func Follow(l net.Listener) net.Listener { return skipper{l, true} }
 
+// NamesClient reports whether a connection of Skip or Follow has begun with the address of a proxy's
+// client. It is false before the first Read, and for any other connection.
+func NamesClient(nc net.Conn) bool {
+	s, ok := nc.(*skipping)
+	return ok && s.proxied.client.Load() != nil
+}
+
 type skipper struct {
 	net.Listener
 	follows bool
