@@ -53,7 +53,14 @@ func runAsRoot(line string) int {
 	return 1
 }
 
+// builtIn is the variable by which a test that runs itself again names the directory of the programs.
+const builtIn = "TEST_PROGRAMS_BUILT_IN"
+
 func buildAndRun(m *testing.M) int {
+	if dir := os.Getenv(builtIn); dir != "" {
+		stile, stiled = filepath.Join(dir, "stile"), filepath.Join(dir, "stiled")
+		return m.Run()
+	}
 	if signal.Ignored(syscall.SIGHUP) {
 		// These tests run under nohup. What they start must not inherit that.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)

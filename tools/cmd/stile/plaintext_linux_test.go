@@ -3,29 +3,46 @@ package main
 import (
 	"io"
 	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
-// ownIP returns an address of this machine that is not loopback.
-func ownIP(t *testing.T) string {
+// farIP is an address beyond loopback in the namespace of inNamespace.
+const farIP = "192.0.2.7"
+
+// inNamespace reports whether the test has a network namespace of its own. If not, it runs the test again in one.
+func inNamespace(t *testing.T) bool {
 	t.Helper()
-	addrs, err := net.InterfaceAddrs()
-	noError(t, err)
-	for _, addr := range addrs {
-		network, isIP := addr.(*net.IPNet)
-		if isIP && network.IP.IsGlobalUnicast() {
-			return network.IP.String()
-		}
+	if os.Getenv(builtIn) != "" {
+		return true
 	}
-	t.Fatal("this test needs a network interface with an address beyond loopback")
-	return ""
+	const setUp = `PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && ip address add ` + farIP + ` dev lo && exec "$@"`
+	inside := func(args ...string) *exec.Cmd {
+		return exec.CommandContext(t.Context(), "unshare", append([]string{"--map-root-user", "--net", "sh", "-c", setUp, "sh"}, args...)...)
+	}
+	said, err := inside("true").CombinedOutput()
+	if err != nil {
+		need.SkipOrFail(t, "this test needs user namespaces, unshare and ip: ", string(said), err)
+	}
+	again := inside(os.Args[0], "-test.v", "-test.timeout=3m", "-test.run=^"+t.Name()+"$")
+	again.Env = append(os.Environ(), builtIn+"="+filepath.Dir(stiled))
+	said, err = again.CombinedOutput()
+	if err != nil || !strings.Contains(string(said), "--- PASS: "+t.Name()) {
+		t.Errorf("%v:\n%s", err, said)
+	}
+	return false
 }
 
-// beyondLoopback returns an address of this machine that leads to target, and counts its connections.
+// beyondLoopback returns an address that leads to target, and counts its connections.
 func beyondLoopback(t *testing.T, target string, connections *atomic.Int32) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", net.JoinHostPort(ownIP(t), "0"))
+	listener, err := net.Listen("tcp", net.JoinHostPort(farIP, "0"))
 	noError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
@@ -56,6 +73,9 @@ func passOn(in net.Conn, target string) {
 
 func TestTheSecretLeavesLoopbackOnlyWithPlaintext(t *testing.T) {
 	t.Parallel()
+	if !inNamespace(t) {
+		return
+	}
 	secret := secretFile(t, "sesame")
 	n := startNode(t, "--secret-file", secret)
 	var connections atomic.Int32

@@ -7,11 +7,6 @@ import static org.springframework.core.env.StandardEnvironment.SYSTEM_ENVIRONMEN
 import io.github.stilelock.Stile;
 import io.github.stilelock.testing.TestCertificate;
 import io.github.stilelock.testing.TestServer;
-import java.net.Inet4Address;
-import java.net.InetAddress;
-import java.net.InetSocketAddress;
-import java.net.NetworkInterface;
-import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -73,26 +68,15 @@ class VariablesTest {
   }
 
   @Test
-  void plaintextComesFromThePropertyOrTheVariable() throws Exception {
-    InetAddress ip =
-        NetworkInterface.networkInterfaces()
-            .flatMap(NetworkInterface::inetAddresses)
-            .filter(one -> one instanceof Inet4Address && !one.isLoopbackAddress())
-            .findFirst()
-            .orElseThrow();
-    try (var socket = new Socket()) {
-      socket.bind(new InetSocketAddress(ip, 0)); // It does not listen, so a dial fails at once.
-      String[] properties = {
-        "stile.addresses=" + ip.getHostAddress() + ":" + socket.getLocalPort(),
-        "stile.secret=sesame"
-      };
-      var without = with(Map.of()).withPropertyValues(properties);
-      var byVariable = with(Map.of("STILE_PLAINTEXT", "yes")).withPropertyValues(properties);
-      assertFails(without, "is skipped");
-      assertFails(without.withPropertyValues("stile.plaintext=true"), "could be reached");
-      assertFails(byVariable, "could be reached");
-      assertFails(byVariable.withPropertyValues("stile.plaintext=false"), "is skipped");
-    }
+  void plaintextComesFromThePropertyOrTheVariable() {
+    // The system refuses a TCP connection to a multicast address, so no packet leaves.
+    String[] properties = {"stile.addresses=224.0.0.1:5625", "stile.secret=sesame"};
+    var without = with(Map.of()).withPropertyValues(properties);
+    var byVariable = with(Map.of("STILE_PLAINTEXT", "yes")).withPropertyValues(properties);
+    assertFails(without, "is skipped");
+    assertFails(without.withPropertyValues("stile.plaintext=true"), "could be reached");
+    assertFails(byVariable, "could be reached");
+    assertFails(byVariable.withPropertyValues("stile.plaintext=false"), "is skipped");
   }
 
   private static void assertFails(ApplicationContextRunner runner, String reason) {
