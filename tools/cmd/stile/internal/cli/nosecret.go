@@ -83,7 +83,7 @@ Make sure that the holder is dead, and then release the lock in its place:
     %s
 
 The next waiter gets the key at once, and a holder that still runs would work beside it.%s
-To allow breaks, give the node --admin-secret-file at its next planned start. Don't restart it for this lock, because a restart can free every lock.`,
+To allow breaks, give the node --admin-secret-file at its next planned start. Don't restart it for this lock, because a restart keeps the lock, or in async mode can free every lock.`,
 		e, a.releaseLine(k.Key, k.Token, e.node), soft)
 }
 
