@@ -37,10 +37,7 @@ test("a refused address is logged and skipped", async () => {
 	const log = (level: string, message: string) => lines.push(`${level}: ${message}`);
 	await using client = connect(`${FAR},${node.addresses}`, { secret: "sesame", freeAfterExitMs: 1000, log });
 	await client.lock("door", () => {});
-	assert.equal(
-		lines.filter((line) => line.startsWith(`warn: ${FAR}: an address beyond loopback is skipped`)).length,
-		1,
-	);
+	assert.equal(lines.filter((line) => line.startsWith(`warn: ${FAR}: an address beyond loopback is skipped`)).length, 1);
 });
 
 test("plaintext lets the client dial", { timeout: 20_000 }, async () => {

@@ -139,7 +139,10 @@ func start(t *testing.T, cfg Config) (*Loop, *emptyNode) {
 	if !l.Alone() {
 		n.shard.Follow(n.Now())
 	}
-	l.Start(n, admit.New(admit.Config{Shards: 1, Accounts: accounts.NewRegistry()}))
+	err := l.Start(n, admit.New(admit.Config{Shards: 1, Accounts: accounts.NewRegistry()}))
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(l.Close)
 	return l, n
 }

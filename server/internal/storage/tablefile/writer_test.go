@@ -108,9 +108,9 @@ func TestWriteNowLeavesABusyFileToTheGoroutine(t *testing.T) {
 		r := newRunning(t)
 		before := r.log.Position()
 		r.grant("key", time.Hour)
-		r.Writer.mu.Lock()
+		r.mu.Lock()
 		r.WriteNow()
-		r.Writer.mu.Unlock()
+		r.mu.Unlock()
 		r.want(r.log.Position(), before)
 	})
 }
