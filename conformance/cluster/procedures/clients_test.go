@@ -55,7 +55,9 @@ func (p *pair) dial() *client.Client {
 		ok(t, err)
 		credentials = func(context.Context) (string, *tls.Config, error) { return secret, settings, nil }
 	}
-	dialed, err := client.Dial(t.Context(), p.c.clientAddrs, client.Credentials(credentials), client.Name(string(p.kind)), client.RetryFor(patience))
+	// On a busy machine, a handshake of TLS can take longer than the default allows, and each new attempt adds to the load.
+	slowHandshakes := client.ConnectTimeout(patience / 4)
+	dialed, err := client.Dial(t.Context(), p.c.clientAddrs, client.Credentials(credentials), client.Name(string(p.kind)), client.RetryFor(patience), slowHandshakes)
 	ok(t, err)
 	t.Cleanup(func() { _ = dialed.Close() }) // finish may have closed it
 	return dialed

@@ -42,12 +42,12 @@ func prepare() error {
 	if err != nil {
 		return err
 	}
-	// The runs mostly wait, so all of them run side by side.
+	// The runs mostly wait, so many of them run side by side. All at once would starve their clients of a processor.
 	parallel := flag.Lookup("test.parallel")
 	if parallel.Value.String() != parallel.DefValue {
 		return nil
 	}
-	return parallel.Value.Set(strconv.Itoa(len(procedures) * len(modes)))
+	return parallel.Value.Set(strconv.Itoa(len(procedures)))
 }
 
 func ok(t *testing.T, err error) {
