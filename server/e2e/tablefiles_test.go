@@ -63,7 +63,10 @@ func TestNodeWithADiscardedTableGetsThatOfItsPeers(t *testing.T) {
 	t.Parallel()
 	c := startDefault(t)
 	s := keepSome(t, c.answer)
-	c.endAll(syscall.SIGKILL)
+	// Killed standbys might not have stored the last changes yet.
+	c.end(2, syscall.SIGTERM)
+	c.end(1, syscall.SIGTERM)
+	c.end(0, syscall.SIGKILL)
 	must(t, os.Truncate(tableFile(t, c.dirs[0]), 10))
 	repair(t, 0, "", "--discard-log", "--state-dir="+c.dirs[0])
 	c.startAll()
