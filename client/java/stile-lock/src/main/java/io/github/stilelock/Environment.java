@@ -6,9 +6,9 @@ import java.math.BigDecimal;
 import java.math.RoundingMode;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.TreeSet;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Matcher;
@@ -60,13 +60,17 @@ final class Environment {
     return builder;
   }
 
+  /** The client must not lock at the local node by mistake: SPEC.md 13.26. */
   private String addresses() {
-    String addresses = variables.getOrDefault("STILE_ADDRS", "");
-    if (!addresses.isEmpty()) {
+    String addresses = variables.get("STILE_ADDRS");
+    if (addresses != null) {
+      checkNotBlank("STILE_ADDRS", addresses);
       return addresses;
     }
-    for (String typo : List.of("STILE_ADDR", "STILE_ADDRESS")) {
-      refuse(typo, "rename it to STILE_ADDRS");
+    for (String name : new TreeSet<>(variables.keySet())) {
+      if (Misspellings.meansAddresses(name)) {
+        refuse(name, "rename it to STILE_ADDRS");
+      }
     }
     return "127.0.0.1";
   }
@@ -83,15 +87,19 @@ final class Environment {
     if (value == null) {
       return;
     }
-    if (value.isBlank()) {
-      throw new IllegalArgumentException(name + " is set without a value: write one, or unset it");
-    }
+    checkNotBlank(name, value);
     named(
         name,
         () -> {
           setting.accept(value);
           return value;
         });
+  }
+
+  private static void checkNotBlank(String name, String value) {
+    if (value.isBlank()) {
+      throw new IllegalArgumentException(name + " is set without a value: write one, or unset it");
+    }
   }
 
   private static <T> T named(String name, Supplier<T> step) {

@@ -37,6 +37,13 @@ final class Misspellings {
         .formatted(name, meant);
   }
 
+  /** Returns whether a name seems to stand for {@code STILE_ADDRS}. */
+  static boolean meansAddresses(String name) {
+    boolean beginsAlike =
+        name.startsWith("STILE_") && name.toUpperCase(Locale.ROOT).startsWith("STILE_ADDR");
+    return beginsAlike || meaning(name).equals(Optional.of("STILE_ADDRS"));
+  }
+
   /** Returns the variable that a name seems to mean, if it is misspelt. */
   static Optional<String> meaning(String name) {
     boolean valid = KNOWN.contains(name) || name.equals("STILE_TLS_CRL");

@@ -100,7 +100,7 @@ public final class Stile implements AutoCloseable {
    * What you then set on the builder wins.
    *
    * <ul>
-   *   <li>{@code STILE_ADDRS}: the servers; 127.0.0.1:5625 if it is unset or empty
+   *   <li>{@code STILE_ADDRS}: the servers; 127.0.0.1:5625 if it is unset
    *   <li>{@code STILE_SECRET_FILE}: the file with the secret
    *   <li>{@code STILE_TLS}: {@code true} for TLS with the JVM's authorities
    *   <li>{@code STILE_TLS_CA}, {@code STILE_TLS_CERT}, {@code STILE_TLS_KEY}: PEM files, which
@@ -115,8 +115,8 @@ public final class Stile implements AutoCloseable {
    * warning when the client connects (SPEC.md 13.26).
    *
    * @throws IllegalArgumentException if a variable is blank or invalid, or its file is; also for
-   *     {@code STILE_SECRET}, and for {@code STILE_ADDR} or {@code STILE_ADDRESS} without {@code
-   *     STILE_ADDRS}. Other variables are ignored.
+   *     {@code STILE_SECRET}, and for a misspelling of {@code STILE_ADDRS} if that is unset. Other
+   *     variables are ignored.
    */
   public static StileBuilder fromEnv() {
     return fromEnv(System.getenv());

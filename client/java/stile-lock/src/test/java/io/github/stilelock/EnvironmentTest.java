@@ -162,7 +162,8 @@ class EnvironmentTest {
   @ParameterizedTest
   @CsvSource({
     "STILE_SECRET, open-sesame, STILE_SECRET_FILE",
-    "STILE_ADDRS, '', rename it to STILE_ADDRS",
+    "STILE_ADDRS, '', without a value",
+    "STILE_ADDRS, ' ', without a value",
     "STILE_ADDRS, lock1:x, host:port",
     "STILE_NAME, a b, without spaces",
     "STILE_RETRY_FOR, 30, with a unit",

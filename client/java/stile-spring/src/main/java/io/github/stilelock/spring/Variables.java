@@ -23,7 +23,7 @@ import org.springframework.util.Assert;
 final class Variables {
   /** Boot binds these to properties, but they would look like mistakes to the client. */
   private static final List<String> RELAXED_FORMS =
-      List.of("STILE_SECRET", "STILE_SECRETFILE", "STILE_RETRYFOR");
+      List.of("STILE_ADDRESSES", "STILE_SECRET", "STILE_SECRETFILE", "STILE_RETRYFOR");
 
   private static final List<String> TLS =
       List.of("STILE_TLS", "STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY");
@@ -39,10 +39,6 @@ final class Variables {
       Stile.builder(addresses); // Its error does not blame the variable.
       variables.put("STILE_ADDRS", addresses);
     }
-    // A default of localhost would give each machine locks of its own.
-    Assert.state(
-        !variables.getOrDefault("STILE_ADDRS", "").isEmpty(),
-        "set stile.addresses, or the variable STILE_ADDRS, to the host of each lock server");
     if (properties.name() != null) {
       variables.remove("STILE_NAME");
     }
@@ -63,7 +59,12 @@ final class Variables {
     if (properties.plaintext() || !blankPlaintext) {
       variables.put("STILE_PLAINTEXT", String.valueOf(properties.plaintext()));
     }
-    return Stile.fromEnv(variables);
+    StileBuilder builder = Stile.fromEnv(variables); // It names a blank or misspelt STILE_ADDRS.
+    // A default of localhost would give each machine locks of its own.
+    Assert.state(
+        variables.containsKey("STILE_ADDRS"),
+        "set stile.addresses, or the variable STILE_ADDRS, to the host of each lock server");
+    return builder;
   }
 
   /** The property source comes first, because a {@code @StileTest} hides variables there. */

@@ -10,6 +10,7 @@ import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -92,6 +93,24 @@ class VariablesTest {
       with(Map.of("STILE_ADDRS", "127.0.0.1:1", name, "nonsense"))
           .run(context -> assertThat(context).getFailure().hasMessageContaining(name));
     }
+  }
+
+  @Test
+  void blankOrMisspeltAddressesStopTheStartUnlessThePropertyIsSet() {
+    try (var node = new TestServer()) {
+      for (String name : List.of("STILE_ADDRS", "STILE_ADRS", "STILE_ADDRESS")) {
+        var runner = with(Map.of(name, " "));
+        runner.run(
+            context ->
+                assertThat(context)
+                    .getFailure()
+                    .hasMessageContainingAll(name + " is set", "STILE_ADDRS"));
+        assertLocks(runner.withPropertyValues("stile.addresses=" + node.addresses()));
+      }
+      assertLocks(with(Map.of("STILE_ADDRESSES", node.addresses())));
+    }
+    with(Map.of("STILE_ADDRESSES", ""))
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("stile.addresses"));
   }
 
   @Test
