@@ -148,6 +148,8 @@ final class AsyncBlock<T extends @Nullable Object> {
     boolean told = failure == null ? result.complete(value) : result.completeExceptionally(failure);
     if (!told && closeError != null) {
       driver.log().releaseFailed(closeError);
+    } else if (error != null && closeError instanceof LeaseLostException) {
+      driver.log().lossBehind(error, String.valueOf(closeError.getMessage()));
     }
   }
 

@@ -140,6 +140,11 @@ public final class LockGroup implements AutoCloseable {
       return AsyncBlock.closeAfter(value, driver, this::closeAsync);
     } catch (InterruptedException e) {
       throw interrupter.explain(e, lost, driver.failure());
+    } catch (Exception | Error e) {
+      if (lost.isDone()) {
+        driver.log().lossBehind(e, lost.join());
+      }
+      throw e;
     }
   }
 

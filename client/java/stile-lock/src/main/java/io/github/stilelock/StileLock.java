@@ -421,6 +421,11 @@ public final class StileLock implements AutoCloseable {
       return result;
     } catch (InterruptedException e) {
       throw interrupter.explain(e, lost(), driver.failure());
+    } catch (Exception | Error e) {
+      if (isLost()) {
+        driver.log().lossBehind(e, grant.lossMessage(driver.now()));
+      }
+      throw e;
     }
   }
 

@@ -1,5 +1,6 @@
 package io.github.stilelock.internal.driver;
 
+import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.internal.machine.Warning;
 import java.lang.System.Logger.Level;
 import java.util.concurrent.CompletableFuture;
@@ -48,6 +49,17 @@ public final class Log {
   /** Queues the error of a release that no caller waits for. */
   public void releaseFailed(Throwable error) {
     warnLater("a release failed", String.valueOf(error.getMessage()), null);
+  }
+
+  /**
+   * Queues a loss that the work's own error does not tell of, because that error takes no
+   * suppressed exceptions: SPEC.md 13.32.
+   */
+  public void lossBehind(Throwable error, String loss) {
+    boolean tells = error instanceof LeaseLostException || error.getSuppressed().length > 0;
+    if (!tells) {
+      warnLater("a lock was lost, and its work has failed", loss, null);
+    }
   }
 
   /** Like {@link #warnLater}, for a warning that the calling thread of the user has caused. */
