@@ -53,8 +53,8 @@ public final class LockOptions {
    * Returns a copy that waits in the queue for at most this long. Zero tries once.
    *
    * <p>By default a call waits without limit. But {@code tryAcquire}, {@code runIfFree} and {@code
-   * callIfFree} do not wait, and {@code runOnce} waits for 5 seconds. {@code lead}, {@code resume}
-   * and {@code asLock} ignore the wait.
+   * callIfFree} do not wait, and {@code runOnce} waits for 5 seconds, or longer for a holder that
+   * may be dead. {@code lead}, {@code resume} and {@code asLock} ignore the wait.
    */
   public LockOptions withWait(Duration wait) {
     long millis = Wire.millis("wait", wait);

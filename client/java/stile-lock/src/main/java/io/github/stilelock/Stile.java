@@ -673,6 +673,9 @@ public final class Stile implements AutoCloseable {
    * held then, the result is {@link OnceResult.Skipped} or {@link OnceResult.Busy}, and nothing is
    * thrown. Like {@link #runIfFree}, the call waits for a slow answer.
    *
+   * <p>A holder may be dead. So without a wait in the options, the call goes on waiting until the
+   * holder has renewed its lease, but at most for 60 seconds or that half of the period.
+   *
    * <p>With permits, the work runs once for each permit. Then, and with servers that lack records,
    * a caller cannot tell done from running, and gets {@link OnceResult.Busy} for both. Time without
    * an active server then extends the period.
@@ -681,7 +684,8 @@ public final class Stile implements AutoCloseable {
    * never happen twice needs the fencing token.
    *
    * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
-   *     default 24 hours; the work has not run then
+   *     default 24 hours, or if the key has the record of a longer period; the work has not run
+   *     then
    * @throws StileException as {@link #callLocked} does; another machine may then repeat the work.
    *     If the work has succeeded, the message begins with "the job ran, but that is not recorded".
    *     The call sends the record until the lock's lease ends.

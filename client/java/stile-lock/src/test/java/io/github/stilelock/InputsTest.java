@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatNoException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.gson.JsonElement;
@@ -11,6 +12,7 @@ import com.google.gson.JsonParser;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.HexFormat;
@@ -67,6 +69,45 @@ class InputsTest {
     assertThat(log.messages.get(0))
         .contains("STILE_SECRETFILE", "STILE_SECRET_FILE")
         .doesNotContain("sesame");
+  }
+
+  @Test
+  void misspeltAddressesAreRefusedUnlessTheRightVariableIsSet() throws IOException {
+    for (JsonObject vector : vectors("protocol/testdata/vectors/variables.json")) {
+      String name = vector.get("name").getAsString();
+      assertThatNoException()
+          .isThrownBy(() -> Stile.fromEnv(Map.of(name, "sesame", "STILE_ADDRS", "127.0.0.1:1")));
+      for (String value : List.of("sesame", "")) {
+        if (vector.has("refused")) {
+          assertThatThrownBy(() -> Stile.fromEnv(Map.of(name, value)), name)
+              .isInstanceOf(IllegalArgumentException.class)
+              .hasMessageContainingAll(name, "STILE_ADDRS")
+              .hasMessageNotContaining("sesame");
+        } else {
+          assertThatNoException().isThrownBy(() -> Stile.fromEnv(Map.of(name, value)));
+        }
+      }
+    }
+  }
+
+  @Test
+  void recordsOfALongerPeriod() throws IOException {
+    var calendar = Map.of("day", Every.day(), "week", Every.week(), "month", Every.month());
+    for (JsonObject vector : vectors("protocol/testdata/vectors/records.json")) {
+      Every every;
+      if (vector.has("every")) {
+        every = calendar.get(vector.get("every").getAsString());
+      } else if (vector.has("minutes")) {
+        every = Every.minutes(vector.get("minutes").getAsInt());
+      } else {
+        every = Every.of(Duration.ofMillis(vector.get("duration_ms").getAsLong()));
+      }
+      Instant at = Instant.parse(vector.get("at").getAsString());
+      Instant until = Instant.parse(vector.get("until").getAsString());
+      assertThat(every.period.isShorterThanRecord(at, until))
+          .as(vector.toString())
+          .isEqualTo(vector.get("longer").getAsBoolean());
+    }
   }
 
   @Test

@@ -12,7 +12,9 @@ import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -57,17 +59,48 @@ class MistakesTest extends WithServer {
     String key = "josé's";
     try (Stile client = connect(node.addresses())) {
       client.runOnce(key, Every.of(HOUR), lock -> {});
-      assertThat(client.runOnce(key, Every.minute(), lock -> {}))
-          .isInstanceOf(OnceResult.Skipped.class);
       Holder record = client.holder(key).orElseThrow();
-      assertThat(log.messages)
-          .filteredOn(text -> text.contains("longer period"))
-          .containsExactly(
-              ("once of \"josé's\": the job is skipped by the record of a longer period, or of"
-                      + " another time zone, until %s. To end that record, run: stile release"
-                      + " --token %d -- 'josé'\\''s'")
-                  .formatted(record.value().split("[ =]")[2], record.token()));
+      assertThatThrownBy(() -> client.runOnce(key, Every.minute(), lock -> {}))
+          .isInstanceOf(IllegalArgumentException.class)
+          .hasMessage(
+              "once of \"josé's\": the record of a longer period keeps the job from running until"
+                  + " %s. To end that record, run: stile release --token %d -- 'josé'\\''s'",
+              record.value().split("[ =]")[2], record.token());
+      client.release(key, record.token());
+      assertThat(client.runOnce(key, Every.minute(), lock -> {})).isEqualTo(new OnceResult.Ran());
     }
+  }
+
+  @Test
+  void lossIsLoggedIfTheErrorOfTheWorkCannotTellOfIt() throws Exception {
+    RuntimeException bare = new RuntimeException("no suppression", null, false, false) {};
+    try (Stile client = connect(node.addresses())) {
+      LockOptions brief = DEFAULTS.withMaxHold(Duration.ofSeconds(1));
+      var failing = new ArrayList<CompletableFuture<?>>();
+      failing.add(
+          Threads.start(() -> client.callLocked("a", brief, lock -> failAfterLoss(lock, bare)))
+              .result());
+      failing.add(
+          Threads.start(
+                  () ->
+                      client.callAllLocked(
+                          List.of("b"), brief, all -> failAfterLoss(all.locks().get("b"), bare)))
+              .result());
+      failing.add(client.callLockedAsync("c", brief, lock -> failAfterLoss(lock, bare)));
+      failing.add(
+          client.callLockedAsync(
+              "d", brief, lock -> failAfterLoss(lock, new IllegalStateException())));
+      assertThat(failing).allSatisfy(call -> assertThat(call).failsWithin(Duration.ofSeconds(25)));
+    }
+    // Each loss has one line for its maxHold.
+    assertThat(log.messages)
+        .map(text -> text.split("\"")[1])
+        .containsExactlyInAnyOrder("a", "a", "b", "b", "c", "c", "d");
+  }
+
+  private static <T> T failAfterLoss(StileLock lock, RuntimeException error) {
+    lock.lost().join();
+    throw error;
   }
 
   @Test

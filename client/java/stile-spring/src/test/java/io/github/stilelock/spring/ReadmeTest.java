@@ -271,8 +271,10 @@ public final class ReadmeTest {
   @ParameterizedTest
   @EnumSource
   void busyKeyKeepsTheWorkFromRunning(Job job) throws Exception {
+    // runOnce waits for a renewal, which this lease has within the 5 s of the default wait.
+    var options = LockOptions.defaults().withLease(Duration.ofSeconds(12));
     try (var application = start(job.bean);
-        var lock = rival.acquire(job.key, LockOptions.defaults().withLease(PATIENCE))) {
+        var lock = rival.acquire(job.key, options)) {
       if (job == Job.SHIPPING) {
         assertThatThrownBy(() -> run(job, application)).isInstanceOf(NotGrantedException.class);
       } else {

@@ -13,7 +13,9 @@ import java.time.Instant;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.time.format.DateTimeParseException;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -25,8 +27,8 @@ import org.jspecify.annotations.Nullable;
 public final class Once {
   private static final Duration WAIT = Duration.ofSeconds(5);
   private static final Duration MAX_CLOCK_ERROR = Duration.ofSeconds(30);
-  private static final String LONGER_PERIOD =
-      "the job is skipped by the record of a longer period, or of another time zone";
+  private static final Duration EXTRA_WAIT = Duration.ofSeconds(1);
+  private static final Duration MAX_EXTRA_WAITS = Duration.ofSeconds(60);
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSS'Z'", Locale.ROOT)
           .withZone(ZoneOffset.UTC);
@@ -85,8 +87,10 @@ public final class Once {
 
   private @Nullable OnceResult claimByRecord(Duration wait) throws InterruptedException {
     Instant waitEnd = called.plus(wait);
+    Instant extraWaitsEnd = endOfExtraWaits();
+    var signOfLife = new SignOfLife();
     while (grant == null) {
-      boolean waitIsOver = !host.now().isBefore(waitEnd);
+      Instant asked = host.now();
       var query = new Query(machine, terms.key(), null);
       Optional<Query.Sighting> holder;
       try {
@@ -100,16 +104,26 @@ public final class Once {
       if (done != null) {
         checkClock(done, Duration.ofMillis(holder.get().leaseMillis()));
       }
+      boolean isOtherHolder = holder.isPresent() && done == null && !wasReleasedHere;
+      if (isOtherHolder) {
+        signOfLife.note(holder.get(), asked, host.now());
+      }
+      boolean mayBeDead = isOtherHolder && !signOfLife.wasSeen();
+      Instant end = waitEnd;
+      if (mayBeDead && !asked.isBefore(waitEnd)) {
+        end = Collections.min(List.of(host.now().plus(EXTRA_WAIT), extraWaitsEnd));
+      }
+      boolean waitIsOver = !asked.isBefore(end);
       if (done != null && done.until().isAfter(period.horizon(called, wait))) {
         checkPeriod(done, holder.get().token());
         return done;
       } else if (done != null) {
         remove(holder.get().token(), done.until());
-      } else if (holder.isPresent() && waitIsOver && !wasReleasedHere) {
+      } else if (isOtherHolder && waitIsOver) {
         return new OnceResult.Busy();
       } else {
         try {
-          acquire(min(WAIT, Duration.between(host.now(), waitEnd)));
+          acquire(min(WAIT, Duration.between(host.now(), end)));
         } catch (NotGrantedException e) {
           if (waitIsOver && e.isUnserved()) {
             throw e; // That acquire has waited for a node already.
@@ -119,6 +133,12 @@ public final class Once {
       }
     }
     return null;
+  }
+
+  /** A call with a wait of its own makes no extra wait for a holder that may be dead. */
+  private Instant endOfExtraWaits() {
+    Duration half = Duration.between(called, until).dividedBy(2);
+    return terms.waitMillis() == Wire.NO_LIMIT ? called.plus(min(half, MAX_EXTRA_WAITS)) : called;
   }
 
   /** The server counts the record's lease on its own clock, so the two should agree. */
@@ -141,25 +161,16 @@ public final class Once {
                 surplus.isNegative() ? "" : ", or the servers were away for so long"));
   }
 
-  /**
-   * Warns of a record that this call's period can't have written. The writer computed its period
-   * before {@code at}, and on the same clock, so the same period never ends later than this.
-   */
+  /** Refuses a record that this call's period can't have written, in any time zone. */
   private void checkPeriod(Skipped record, String token) {
-    Instant latestEnd = period.until(record.at().plus(Period.SKEW));
-    if (!record.until().isAfter(latestEnd)) {
+    if (!period.isShorterThanRecord(record.at(), record.until())) {
       return;
     }
     String keyForShell = Wire.decode(terms.key()).replace("'", "'\\''");
-    host.warn(
-        "once: " + LONGER_PERIOD,
-        "once of \"%s\": %s, until %s. To end that record, run: stile release --token %s -- '%s'"
-            .formatted(
-                Wire.show(terms.key()),
-                LONGER_PERIOD,
-                TIME.format(record.until()),
-                token,
-                keyForShell));
+    throw new IllegalArgumentException(
+        ("once of \"%s\": the record of a longer period keeps the job from running until %s."
+                + " To end that record, run: stile release --token %s -- '%s'")
+            .formatted(Wire.show(terms.key()), TIME.format(record.until()), token, keyForShell));
   }
 
   /** Ends the record of an earlier period in time, although an outage has added to its lease. */

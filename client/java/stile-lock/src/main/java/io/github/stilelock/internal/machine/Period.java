@@ -22,6 +22,17 @@ public interface Period {
   /** Returns the most that the servers' longest lease needs to be. */
   Duration longest();
 
+  /** Returns by how much a change of the clocks can make the period longer than usual. */
+  default Duration clockChange() {
+    return Duration.ZERO;
+  }
+
+  /** Returns whether a record lasts longer than this period can explain, in any time zone. */
+  default boolean isShorterThanRecord(Instant at, Instant until) {
+    Duration longestRecord = longest().plus(clockChange()).plus(SKEW);
+    return until.isAfter(at.plus(longestRecord));
+  }
+
   /**
    * Returns the end of the period once the caller has the key.
    *
@@ -88,6 +99,11 @@ public interface Period {
     @Override
     public Duration longest() {
       return Duration.ofDays(days);
+    }
+
+    @Override
+    public Duration clockChange() {
+      return Duration.ofHours(2);
     }
   }
 }

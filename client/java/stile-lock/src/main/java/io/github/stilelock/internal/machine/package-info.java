@@ -83,6 +83,7 @@
  *   <li>{@code Once}: the steps around a job that runs once per period, and its record (13.23).
  *       They run in the caller, whose host has the clock and does the waiting.
  *   <li>{@code Period}: the period of such a job (13.23)
+ *   <li>{@code SignOfLife}: whether the holder of such a job's key is alive (13.23)
  * </ul>
  *
  * <p>The events of a lock are in {@code Hook}, beside the public API.

@@ -10,7 +10,6 @@ import io.github.stilelock.OnceResult;
 import io.github.stilelock.StileException;
 import java.time.Duration;
 import java.time.Instant;
-import java.time.ZoneId;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -96,7 +95,6 @@ class OnceTest implements Once.Host {
       assertThat(successes).containsEntry(until, 1);
     }
     assertThat(successes).hasSize(3000);
-    assertThat(warnings).noneMatch(text -> text.contains("longer period"));
     assertThat(outcomes).containsOnlyKeys("Ran", "Skipped", "Busy", "error");
     assertThat(outcomes.values()).allMatch(count -> count > 50);
   }
@@ -254,34 +252,74 @@ class OnceTest implements Once.Host {
     assertThat(warnings.get(1)).contains("servers were away");
   }
 
-  /** Berlin's days have 23 hours on 29 March 2026, and 25 hours on 25 October. */
+  @Test
+  void recordOfALongerPeriodIsAnErrorOnlyWhileItWouldSkipTheJob() throws InterruptedException {
+    String record = "once until=1970-01-01T00:00:03.000Z at=1969-12-31T00:00:00.000Z by=ann";
+    server.answer("W", "W job 7 3 1 " + Wire.valueField(record));
+    assertThatThrownBy(once(Duration.ofMinutes(1), Wire.NO_QUEUE)::claim)
+        .isInstanceOf(IllegalArgumentException.class)
+        .hasMessageContainingAll("longer period", "until 1970-01-01T00:00:03.000Z", "--token 7");
+    assertThat(server.received("AR")).isEmpty();
+
+    world.later(1000, () -> server.on("ARKCWF", table::receive));
+    assertThat(once(Duration.ofMinutes(1), Wire.NO_LIMIT).claim()).isNull();
+  }
+
+  private void hold(long leaseMillis, boolean renews) {
+    server.on("ARKCWF", table::receive);
+    world.start(new Terms("job", Wire.NO_LIMIT, leaseMillis, 1, renews, false));
+    world.run(10);
+  }
+
+  private double seconds() {
+    return now().toEpochMilli() / 1000.0;
+  }
+
+  /** A wait of 0 is the default, and -1 tries once. */
   @ParameterizedTest
   @CsvSource({
-    "minute, 2026-01-01T10:00:20.000Z, 2026-01-01T10:01:00.000Z, false",
-    "minute, 2026-01-01T10:00:50.000Z, 2026-01-01T10:02:00.000Z, false",
-    "minute, 2026-01-01T10:00:49.999Z, 2026-01-01T10:02:00.000Z, true",
-    "minute, 2026-01-01T10:00:20.000Z, 2026-01-02T00:00:00.000Z, true",
-    "day,    2026-03-28T23:00:00.000Z, 2026-03-29T22:00:00.000Z, false",
-    "day,    2026-10-24T21:59:55.000Z, 2026-10-25T23:00:00.000Z, false",
-    "day,    2026-01-01T10:00:00.000Z, 2026-01-02T00:00:00.000Z, true",
-    "day,    2026-01-01T10:00:00.000Z, 2026-01-01T11:00:00.000Z, false",
-    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.000Z, false",
-    "60s,    2026-01-01T10:00:00.000Z, 2026-01-01T10:01:05.001Z, true"
+    // period, wait, lease, renews, runs, end of the call
+    "3600,    0,  30, false, true,  30",
+    "3600,    0,  30, true,  false, 10",
+    "3600,    0,   3, true,  false,  5",
+    "3600,    0, 600, false, false, 60",
+    "  41,    0,  30, false, false, 20.5",
+    "   4,    0,  30, false, false,  2",
+    "3600, 5000,  30, false, false,  5",
+    "3600,   -1,  30, false, false,  0"
   })
-  void recordOfALongerPeriodIsReported(String name, String at, String until, boolean isLonger)
+  void defaultWaitLastsUntilASignOfLife(
+      long period, long waitMillis, long lease, boolean renews, boolean runs, double end)
       throws InterruptedException {
-    var day = new Period.Calendar(ZoneId.of("Europe/Berlin"), 1, date -> date.plusDays(1));
-    var duration = new Period.Fixed(Duration.ofSeconds(60));
-    Period period = Map.of("minute", MINUTE, "day", day, "60s", duration).get(name);
-    String record = "once until=%s at=%s by=ann".formatted(until, at);
-    server.answer("W", "W job 7 60 1 " + Wire.valueField(record));
-    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
-    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, period);
-    assertThat(once.claim()).isInstanceOf(OnceResult.Skipped.class);
-    assertThat(warnings)
-        .filteredOn(text -> text.contains("longer period"))
-        .hasSize(isLonger ? 1 : 0)
-        .allMatch(text -> text.contains("until " + until + ". "));
+    hold(lease * 1000, renews);
+    double start = seconds();
+    OnceResult result = once(Duration.ofSeconds(period), waitMillis).claim();
+    assertThat(result).isEqualTo(runs ? null : new OnceResult.Busy());
+    assertThat(seconds() - start).isBetween(end - 0.2, end + (renews ? 1.2 : 0.3));
+    assertThat(warnings).isEmpty();
+  }
+
+  @Test
+  void leaseThatAnOutageAddsIsNoSignOfLife() throws InterruptedException {
+    hold(30_000, false);
+    world.later(8000, () -> table.extend(7000));
+    assertThat(once(Duration.ofHours(1), Wire.NO_LIMIT).claim()).isNull();
+  }
+
+  @Test
+  void nextHolderIsASignOfLife() throws InterruptedException {
+    hold(12_000, false);
+    world.start(new Terms("job", Wire.NO_LIMIT, 2500, 1, false, false));
+    assertThat(once(Duration.ofHours(1), Wire.NO_LIMIT).claim()).isEqualTo(new OnceResult.Busy());
+  }
+
+  @Test
+  void extraWaitRidesOutAFailover() throws InterruptedException {
+    hold(30_000, false);
+    world.later(7500, () -> server.answer("A", "E A job no-active"));
+    world.later(7500, () -> server.answer("W", "E W job no-active"));
+    world.later(9500, () -> server.on("AW", table::receive));
+    assertThat(once(Duration.ofHours(1), Wire.NO_LIMIT).claim()).isNull();
   }
 
   @Test
