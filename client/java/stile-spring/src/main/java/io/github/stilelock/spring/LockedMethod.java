@@ -53,6 +53,7 @@ final class LockedMethod {
     name = describe(method, settings);
     keyMapper = new KeyMapper(name);
     try {
+      BeanMethods.check(method);
       LateWork.checkSignature(method);
       skipIfBusy = hasAnnotation(method, SkipIfBusy.class);
       skipped = skipIfBusy ? resultOfSkip(method.getReturnType()) : null;

@@ -64,9 +64,10 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     closer = ClientCloser.addTo((AbstractBeanFactory) factory);
   }
 
-  /** Reaches the transaction managers that this post-processor has not seen. */
+  /** Reaches the lazy beans and the transaction managers that this post-processor has not seen. */
   @Override
   public void afterSingletonsInstantiated() {
+    OpenInView.check(beans, methods.keySet());
     if (LockedMethod.HAS_TRANSACTIONS) {
       CommitCheck.addToAll(beans);
     }

@@ -13,6 +13,7 @@ import java.time.LocalDate;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.AutoClose;
@@ -25,6 +26,7 @@ import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.InitializingBean;
 import org.springframework.beans.factory.support.DefaultListableBeanFactory;
+import org.springframework.boot.CommandLineRunner;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
@@ -362,6 +364,90 @@ class WithLockStartupTest {
     runner
         .withBean(type)
         .run(context -> assertThat(context).getFailure().hasMessageContaining("before its work"));
+  }
+
+  interface Handler extends Consumer<String> {
+    @Override
+    void accept(String message);
+
+    @Override
+    boolean equals(Object other);
+  }
+
+  static class MakesRunner {
+    @Bean
+    @WithLock(key = "'k'")
+    CommandLineRunner migration() {
+      return arguments -> {};
+    }
+  }
+
+  static class MakesHandler {
+    @Bean
+    @WithLock(key = "'k'")
+    Handler handler() {
+      return message -> {};
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(classes = {MakesRunner.class, MakesHandler.class})
+  void beanMethodThatReturnsALambdaStopsTheStart(Class<?> type) {
+    runner
+        .withUserConfiguration(type)
+        .run(
+            context ->
+                assertThat(context)
+                    .getFailure()
+                    .rootCause()
+                    .hasMessageContainingAll("only the creation", "Stile.runLocked"));
+  }
+
+  static class MakesValues {
+    @Bean
+    @WithLock(key = "'k'")
+    List<String> keys() {
+      return List.of(CurrentLock.get().key());
+    }
+
+    @WithLock(key = "'k'")
+    Runnable noBean() {
+      return () -> {};
+    }
+  }
+
+  @Test
+  void otherBeanMethodsLockTheCreation() {
+    runner
+        .withUserConfiguration(MakesValues.class)
+        .run(context -> assertThat(context.getBean("keys")).isEqualTo(List.of("k")));
+  }
+
+  /** The real configuration would need Hibernate and Spring MVC. */
+  @ParameterizedTest
+  @ValueSource(strings = {"autoconfigure.orm.jpa", "jpa.autoconfigure"})
+  void openInViewStopsTheStartOnlyIfBootHasTurnedItOnByDefault(String bootsPackage) {
+    String name =
+        "org.springframework.boot." + bootsPackage + ".JpaBaseConfiguration$JpaWebConfiguration";
+    var inView = runner.withBean(name, Object.class);
+    for (boolean lazy : List.of(false, true)) {
+      inView
+          .withBean(Pages.class, Pages::new, bean -> bean.setLazyInit(lazy))
+          .run(
+              context ->
+                  assertThat(context)
+                      .getFailure()
+                      .hasMessageContainingAll("Pages.", "spring.jpa.open-in-view=false"));
+    }
+    for (var starting :
+        List.of(
+            inView,
+            inView.withBean(Pages.class).withPropertyValues("spring.jpa.open-in-view=true"),
+            runner
+                .withBean(Pages.class)
+                .withBean("openEntityManagerInViewInterceptor", Object.class))) {
+      starting.run(context -> assertThat(context).hasNotFailed());
+    }
   }
 
   @Test
