@@ -440,6 +440,7 @@ public final class Stile implements AutoCloseable {
    * not done, the call returns at once, and the lock is held until that future is done. In place of
    * a plain {@link CompletableFuture} the caller gets one that completes after the release, and
    * reports a loss. A future of another class is returned as it is, and a loss is only logged.
+   * Futures that implement neither interface, such as those of Vert.x, do not keep the lock.
    *
    * <p><b>A lazy result runs without the lock.</b> The client warns, once for each block in the
    * code, of a reactive type such as {@code Mono}, of Kotlin's {@code Flow} and {@code Sequence},
@@ -451,7 +452,8 @@ public final class Stile implements AutoCloseable {
    * start the work in a {@code try} block with {@link #acquire(String)}.
    *
    * @throws E if the work throws it; the work's own exception always wins
-   * @throws LeaseLostException if the lock was lost while the work ran
+   * @throws LeaseLostException if the lock was lost while the work ran, also if the work has
+   *     committed a transaction
    * @throws StileException as {@link #acquire(String, LockOptions)} does; the work has not run then
    * @throws InterruptedException if someone else interrupts the thread
    */

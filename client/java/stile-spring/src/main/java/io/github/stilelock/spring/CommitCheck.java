@@ -9,15 +9,17 @@ import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionStatus;
 
 /**
- * Turns a commit into a rollback if the thread runs a {@link WithLock} method whose lock is lost.
- * As a listener of the transaction manager, it also sees the transactions of the beans that the
- * method calls, and it comes after their synchronizations. JPA's flush comes later, inside the
- * commit.
+ * Turns a commit into a rollback if the thread runs a {@link WithLock} method whose lock is lost,
+ * or if a lock is lost that was held for this transaction. As a listener of the transaction
+ * manager, it also sees the transactions of the beans that the method calls, and it comes after
+ * their synchronizations.
  */
 final class CommitCheck implements TransactionExecutionListener {
-  private static final CommitCheck INSTANCE = new CommitCheck();
+  private static final CommitCheck FOR_JPA = new CommitCheck();
+  private static final CommitCheck FOR_OTHERS = new CommitCheck();
 
   private CommitCheck() {}
 
@@ -26,12 +28,13 @@ final class CommitCheck implements TransactionExecutionListener {
     // A scoped proxy may have no target yet. The target is a bean of its own.
     boolean blocking =
         bean instanceof PlatformTransactionManager && !(bean instanceof ScopedObject);
+    CommitCheck check = PersistenceContexts.isManager(bean) ? FOR_JPA : FOR_OTHERS;
     if (blocking
         && bean instanceof ConfigurableTransactionManager manager
-        && !manager.getTransactionExecutionListeners().contains(INSTANCE)) {
+        && !manager.getTransactionExecutionListeners().contains(check)) {
       // A new list, because the manager of a parent context may be in use.
       var listeners = new ArrayList<>(manager.getTransactionExecutionListeners());
-      listeners.add(INSTANCE);
+      listeners.add(check);
       manager.setTransactionExecutionListeners(listeners);
     }
   }
@@ -47,7 +50,23 @@ final class CommitCheck implements TransactionExecutionListener {
   }
 
   @Override
+  public void afterBegin(TransactionExecution transaction, @Nullable Throwable failure) {
+    if (failure == null && transaction.isNewTransaction()) {
+      OpenTransaction.noteBegin(transaction.getTransactionName());
+    }
+  }
+
+  @Override
   public void beforeCommit(TransactionExecution transaction) {
     CurrentLock.checkNoneLost();
+    OpenTransaction current = transaction.isNewTransaction() ? OpenTransaction.current() : null;
+    if (current == null || current.locks().isEmpty()) {
+      return;
+    }
+    // JPA would write inside the commit, where it can wait for a row until the lock is lost.
+    if (this == FOR_JPA && transaction instanceof TransactionStatus status) {
+      status.flush();
+    }
+    current.locks().forEach(PostponedRelease::commitBegins);
   }
 }

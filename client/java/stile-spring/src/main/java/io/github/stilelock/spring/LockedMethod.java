@@ -5,12 +5,15 @@ import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnot
 
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.LockOptions;
+import io.github.stilelock.LockedCallable;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
+import io.github.stilelock.spring.CallInTransaction.Use;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.UndeclaredThrowableException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.OptionalDouble;
@@ -40,8 +43,13 @@ final class LockedMethod {
       "was called with an open JPA persistence context, which returns entities as they were before"
           + " the lock, so updates can be lost: set spring.jpa.open-in-view=false, or call"
           + " EntityManager.refresh in the method";
+  private static final String STALE_TRANSACTION =
+      "was called in an open transaction, which may have read its data before the lock, so updates"
+          + " can be lost: put the annotation on the method that begins the transaction";
 
   private final String name;
+  private final Use use;
+  private final Duration holdLimit;
   private final KeyExpression key;
   private final KeyMapper keyMapper;
   private final LockOptions options;
@@ -49,12 +57,15 @@ final class LockedMethod {
   private final @Nullable Object skipped;
   private final Set<String> warnings = ConcurrentHashMap.newKeySet();
 
-  LockedMethod(Method method, WithLock settings, ConfigurableBeanFactory beans) {
+  LockedMethod(
+      Method method, WithLock settings, ConfigurableBeanFactory beans, Duration holdLimit) {
     name = describe(method, settings);
+    this.holdLimit = holdLimit;
     keyMapper = new KeyMapper(name);
     try {
       BeanMethods.check(method);
       LateWork.checkSignature(method);
+      use = HAS_TRANSACTIONS ? Use.of(method, beans) : Use.NONE;
       skipIfBusy = hasAnnotation(method, SkipIfBusy.class);
       skipped = skipIfBusy ? resultOfSkip(method.getReturnType()) : null;
       key = new KeyExpression(resolve(settings.key(), beans), method, beans);
@@ -116,17 +127,11 @@ final class LockedMethod {
     if (outer != null) {
       return reenter(outer, call);
     }
-    if (HAS_TRANSACTIONS && TransactionSynchronizationManager.isActualTransactionActive()) {
-      warnOnce(
-          "was called in an open transaction, which will end after the lock is released: put the"
-              + " annotation on the method that begins the transaction");
-    } else if (!warnings.contains(STALE_ENTITIES) && PersistenceContexts.isAnyBound()) {
-      warnOnce(STALE_ENTITIES);
-    }
+    LockedCallable<@Nullable Object, Exception> block = lock -> enter(lock, call);
     try {
-      return skipIfBusy
-          ? callIfFree(client, key, call)
-          : client.callLocked(key, options, lock -> enter(lock, call));
+      return HAS_TRANSACTIONS
+          ? callInTransactions(client, key, call, block)
+          : callLocked(client, key, block);
     } catch (InterruptedException e) {
       if (ReflectionUtils.declaresException(call.getMethod(), InterruptedException.class)) {
         throw e;
@@ -136,9 +141,41 @@ final class LockedMethod {
     }
   }
 
-  private @Nullable Object callIfFree(Stile client, String key, MethodInvocation call)
+  private @Nullable Object callInTransactions(
+      Stile client,
+      String key,
+      MethodInvocation call,
+      LockedCallable<@Nullable Object, Exception> block)
       throws Exception {
-    Optional<Object> result = client.callIfFree(key, options, lock -> enter(lock, call));
+    List<OpenTransaction> joined = use == Use.NONE ? List.of() : OpenTransaction.active();
+    if (!joined.isEmpty()) {
+      warnOnce(STALE_TRANSACTION);
+    } else if (!warnings.contains(STALE_ENTITIES) && isInView()) {
+      warnOnce(STALE_ENTITIES);
+    }
+    List<OpenTransaction> written = use == Use.WRITES ? joined : List.of();
+    PostponedRelease held = OpenTransaction.find(key);
+    if (held == null && written.isEmpty()) {
+      return callLocked(client, key, block);
+    }
+    var inTransaction = new CallInTransaction(name, call, written, block);
+    return held == null
+        ? inTransaction.acquire(client, holdLimit, work -> callLocked(client, key, work))
+        : inTransaction.reenter(held);
+  }
+
+  private static boolean isInView() {
+    return !TransactionSynchronizationManager.isActualTransactionActive()
+        && PersistenceContexts.isAnyBound();
+  }
+
+  private @Nullable Object callLocked(
+      Stile client, String key, LockedCallable<@Nullable Object, Exception> block)
+      throws Exception {
+    if (!skipIfBusy) {
+      return client.callLocked(key, options, block);
+    }
+    Optional<Object> result = client.callIfFree(key, options, block);
     return result.orElse(skipped);
   }
 

@@ -8,8 +8,9 @@ import java.lang.annotation.Target;
 
 /**
  * Limits how long a {@link WithLock} method holds its lock, in place of {@code stile.max-hold}. At
- * the limit the lock counts as lost, and the method is interrupted (SPEC.md 13.28). A reentrant
- * call has the limit of the outermost call.
+ * the limit the lock counts as lost, and the method is interrupted (SPEC.md 13.28). The limit
+ * includes the time until the caller's transaction has ended. A reentrant call has the limit of the
+ * call that has taken the lock.
  *
  * <p>The bean fails to start if the method lacks {@code @WithLock}.
  */

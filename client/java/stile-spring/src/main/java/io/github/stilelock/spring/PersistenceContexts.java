@@ -10,11 +10,18 @@ final class PersistenceContexts {
   private static final @Nullable Class<?> HOLDER =
       find("org.springframework.orm.jpa.EntityManagerHolder");
 
+  private static final @Nullable Class<?> MANAGER =
+      find("org.springframework.orm.jpa.JpaTransactionManager");
+
   private PersistenceContexts() {}
 
   private static @Nullable Class<?> find(String name) {
     ClassLoader loader = PersistenceContexts.class.getClassLoader();
     return ClassUtils.isPresent(name, loader) ? ClassUtils.resolveClassName(name, loader) : null;
+  }
+
+  static boolean isManager(@Nullable Object bean) {
+    return MANAGER != null && MANAGER.isInstance(bean);
   }
 
   static boolean isAnyBound() {

@@ -21,35 +21,43 @@ import java.lang.annotation.Target;
  * </pre>
  *
  * <p>The lock is taken before the method's transaction begins, and released after its commit or
- * rollback. A transaction that the <em>caller</em> has open ends after the release, so the first
- * such call of a method logs a warning: move the annotation to where the transaction begins.
+ * rollback.
  *
- * <p>A JPA persistence context that is open before the call, as with {@code
- * spring.jpa.open-in-view}, returns entities as they were before the lock. The first such call of a
- * method logs a warning too.
+ * <p>If the <em>caller</em> has a transaction open, the lock is held until that transaction has
+ * ended, and a loss makes its commit fail. The lock counts as lost if the transaction is still open
+ * 60 seconds after the method, because the database cannot see a deadlock that involves a key. The
+ * lock ends with the method if the caller's transaction is read-only or belongs to Spring's test
+ * runner, or if the method's {@code @Transactional} has {@code readOnly}, {@code REQUIRES_NEW},
+ * {@code NOT_SUPPORTED} or begins a transaction in another database. The caller may have read its
+ * data before the lock, so the first call that joins a transaction logs a warning.
+ *
+ * <p>A JPA persistence context that is open before the call returns entities as they were before
+ * the lock. So the application fails to start if Boot has turned {@code spring.jpa.open-in-view} on
+ * by default. Otherwise the first call with such a context logs a warning.
  *
  * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException}.
  * Every transaction that the thread then begins to commit within the method is rolled back, if its
  * manager is a bean. A commit that has begun goes on, and JPA sends its writes inside the commit,
- * so only the token keeps every late write out. An interrupt of the wait throws {@link
- * InterruptedException} if the method declares it; otherwise it throws {@link
- * java.util.concurrent.CancellationException} and the thread stays interrupted.
+ * so only the token keeps every late write out, and the exception can follow a commit. An interrupt
+ * of the wait throws {@link InterruptedException} if the method declares it; otherwise it throws
+ * {@link java.util.concurrent.CancellationException} and the thread stays interrupted.
  *
  * <p>Annotated methods are reentrant: one that the thread calls with a key that it holds through
- * this annotation shares that lock. As with {@code @Transactional}, <b>a call on {@code this}
- * bypasses the annotation</b>.
+ * this annotation, also for a transaction, shares that lock. As with {@code @Transactional}, <b>a
+ * call on {@code this} bypasses the annotation</b>.
  *
  * <p>The bean fails to start if the expression is malformed or names an unknown argument, if the
  * method is private, static or final, if it is declared as an init or destroy method, as with
- * {@code @PostConstruct}, or if its signature shows work that would outlast the lock: a future, a
- * {@code Callable}, a reactive type, Kotlin's {@code suspend}, {@code Flow} or {@code Sequence}, or
- * an asynchronous result of Spring MVC such as {@code DeferredResult}. An {@code @Async} method may
- * return a future: it takes the lock in its own thread.
+ * {@code @PostConstruct}, if it is a {@code @Bean} method that returns a functional interface, or
+ * if its signature shows work that would outlast the lock: a future, a {@code Callable}, a reactive
+ * type, Kotlin's {@code suspend}, {@code Flow} or {@code Sequence}, or an asynchronous result of
+ * Spring MVC such as {@code DeferredResult}. An {@code @Async} method may return a future: it takes
+ * the lock in its own thread.
  *
- * <p>The result of each call is checked too, whatever its declared type. A future keeps the lock
- * until it is done, as in {@link Stile#callLocked}. A {@code Stream} is read to its end under the
- * lock, and the caller gets a stream of its elements. The other types above cause an {@link
- * IllegalStateException}. Any other result, such as an {@code Iterator}, counts as finished.
+ * <p>The result of each call is checked too, whatever its declared type. A future of the JDK keeps
+ * the lock until it is done, as in {@link Stile#callLocked}. A {@code Stream} is read to its end
+ * under the lock, and the caller gets a stream of its elements. The other types above cause an
+ * {@link IllegalStateException}. Any other result, such as an {@code Iterator}, counts as finished.
  *
  * <p>All attributes may contain {@code ${placeholders}}. Without Boot's auto-configuration, as in a
  * test slice, import {@link WithLockPostProcessor}.

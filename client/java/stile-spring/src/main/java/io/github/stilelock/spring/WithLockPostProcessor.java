@@ -6,6 +6,7 @@ import io.github.stilelock.Stile;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -39,12 +40,19 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     implements SmartInitializingSingleton {
   private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
   private final Map<Class<?>, List<Method>> checked = new ConcurrentHashMap<>();
+  private final Duration holdLimit;
   private ConfigurableListableBeanFactory beans;
   private SingletonSupplier<Stile> client;
   private ClientCloser closer;
 
   /** Creates the post-processor. */
   public WithLockPostProcessor() {
+    this(PostponedRelease.LIMIT);
+  }
+
+  /** Lets a test shorten the time that a lock is held for a transaction. */
+  WithLockPostProcessor(Duration holdLimit) {
+    this.holdLimit = holdLimit;
     // The advice goes before that of a transaction, whatever its order. @Async and @Scheduled are
     // processed later, and so call the advice.
     setBeforeExistingAdvisors(true);
@@ -178,7 +186,8 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
 
   private LockedMethod locked(Method method) {
     return methods.computeIfAbsent(
-        method, it -> new LockedMethod(it, findMergedAnnotation(it, WithLock.class), beans));
+        method,
+        it -> new LockedMethod(it, findMergedAnnotation(it, WithLock.class), beans, holdLimit));
   }
 
   private @Nullable Object invoke(MethodInvocation call) throws Throwable {

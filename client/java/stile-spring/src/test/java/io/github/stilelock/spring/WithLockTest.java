@@ -51,6 +51,7 @@ import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -96,6 +97,10 @@ class WithLockTest {
     @WithLock(key = "'account'")
     @Transactional
     public void deposit() {}
+
+    @WithLock(key = "'audit'")
+    @Transactional(propagation = Propagation.REQUIRES_NEW)
+    public void audit() {}
 
     @WithLock(key = "'hang'")
     @MaxHold("20ms")
@@ -420,7 +425,7 @@ class WithLockTest {
     shop.inTransaction(7, Executors.callable(retry));
     assertThat(sold()).as("under the transaction's lock").isOne();
     new TransactionTemplate(transactions).executeWithoutResult(status -> retry.run());
-    assertThat(sold()).as("with a lock for each call").isEqualTo(2);
+    assertThat(sold()).as("under the lock of the first call").isEqualTo(2);
   }
 
   /** Repeats a call that a busy machine has not answered in time. */
@@ -434,6 +439,7 @@ class WithLockTest {
         () -> {
           for (int i = 0; i < 2; i++) {
             assertThat(shop.report().join()).isTrue();
+            shop.audit();
             assertThat(shop.withKey("gate").key()).isEqualTo("gate");
           }
         };

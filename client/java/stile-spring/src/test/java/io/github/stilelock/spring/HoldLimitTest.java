@@ -1,0 +1,131 @@
+package io.github.stilelock.spring;
+
+import static io.github.stilelock.spring.Bank.KEY;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.StileLock;
+import io.github.stilelock.testing.StileTest;
+import io.github.stilelock.testing.TestServer;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.EntityTransaction;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Supplier;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.junit.jupiter.api.Test;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.context.annotation.Bean;
+import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** A lock is held for a transaction only for a limited time after its method. */
+@StileTest
+@SpringBootTest(
+    classes = {Bank.class, StileAutoConfiguration.class, HoldLimitTest.ShortLimit.class},
+    properties = "stile.retry-for=60s")
+class HoldLimitTest {
+  private static final Duration LIMIT = Duration.ofMillis(500);
+  private static final Duration BEYOND_LIMIT = LIMIT.plusMillis(200);
+
+  static class ShortLimit {
+    @Bean
+    static WithLockPostProcessor withLock() {
+      return new WithLockPostProcessor(LIMIT);
+    }
+  }
+
+  @Autowired Bank.Accounts accounts;
+  @Autowired PlatformTransactionManager transactions;
+  @Autowired TestServer server;
+
+  private static void in(PlatformTransactionManager manager, Runnable work) {
+    new TransactionTemplate(manager).executeWithoutResult(status -> work.run());
+  }
+
+  private StileLock lock() {
+    return (StileLock) accounts.call(KEY, CurrentLock::get);
+  }
+
+  private boolean staysHeld() {
+    await().during(BEYOND_LIMIT).until(() -> server.isHeld(KEY));
+    return true;
+  }
+
+  @Test
+  void deadlockEndsWithACommitThatFailsAndNamesBothWaysOut() {
+    Runnable waitForRival =
+        () -> {
+          accounts.deposit();
+          StileLock lock = lock();
+          CompletableFuture.runAsync(this::lock).join();
+          assertThat(lock.isLost()).isTrue();
+        };
+    assertThatThrownBy(() -> in(transactions, waitForRival))
+        .isInstanceOf(LeaseLostException.class)
+        .hasMessageContainingAll(
+            "\"account\"", "rolled back", "method that begins the transaction", "REQUIRES_NEW");
+    assertThat(accounts.balance()).isZero();
+  }
+
+  @Test
+  void limitDoesNotApplyToAMethodThatRuns() {
+    in(
+        transactions,
+        () -> {
+          lock();
+          accounts.call(KEY, this::staysHeld);
+        });
+  }
+
+  @Test
+  void jpaWritesBeforeTheLastCheck() {
+    var calls = new CopyOnWriteArrayList<String>();
+    Supplier<?> waitForRow = () -> CompletableFuture.runAsync(this::lock).join();
+    assertThatThrownBy(() -> in(jpa(calls, Map.of("flush", waitForRow)), this::lock))
+        .isInstanceOf(LeaseLostException.class);
+    assertThat(calls).containsSubsequence("flush", "rollback").doesNotContain("commit");
+  }
+
+  @Test
+  void commitThatHasBegunKeepsTheLock() {
+    var calls = new CopyOnWriteArrayList<String>();
+    in(jpa(calls, Map.of("commit", this::staysHeld)), this::lock);
+    assertThat(calls).contains("commit");
+    assertThat(server.isHeld(KEY)).isFalse();
+  }
+
+  private static JpaTransactionManager jpa(List<String> calls, Map<String, Supplier<?>> actions) {
+    var factory = ProxyFactory.getProxy(EntityManagerFactory.class, new Provider(calls, actions));
+    var manager = new JpaTransactionManager(factory);
+    CommitCheck.addTo(manager);
+    return manager;
+  }
+
+  /** A JPA provider that notes the names of its calls, and runs the actions of these names. */
+  private record Provider(List<String> calls, Map<String, Supplier<?>> actions)
+      implements MethodInterceptor {
+    @Override
+    public Object invoke(MethodInvocation call) {
+      String name = call.getMethod().getName();
+      calls.add(name);
+      actions.getOrDefault(name, () -> null).get();
+      Class<?> type = call.getMethod().getReturnType();
+      if (type == boolean.class) {
+        return !name.equals("getRollbackOnly");
+      }
+      boolean isOfProvider = type == EntityManager.class || type == EntityTransaction.class;
+      return isOfProvider ? ProxyFactory.getProxy(type, this) : null;
+    }
+  }
+}
