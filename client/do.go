@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -34,7 +33,7 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // [Client.Acquire] does, see [RetryFor]. It fails if no server has served it, because that says nothing about who holds the key.
 func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	p := c.paramsOf(opts)
-	if !slices.ContainsFunc(opts, func(o AcquireOption) bool { return o.kind == optWait }) {
+	if !p.hasWait {
 		p.Wait = protocol.NoQueue
 	}
 	p.AwaitsServer = true

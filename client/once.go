@@ -6,8 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,9 +16,6 @@ import (
 // onceWait is how long RunOnce waits for a key that is held. It covers what the
 // clocks and the starts of machines differ by.
 const onceWait = 5 * time.Second
-
-// farOff is by how much a record may disagree with the servers' clock without a warning.
-const farOff = 30 * time.Second
 
 // leastMaximum is the least that any server has as its longest lease.
 const leastMaximum = 60 * time.Second
@@ -56,12 +51,13 @@ type OnceResult struct {
 //
 // The record has times of the wall clock, so the machines' clocks must agree within 5
 // seconds. If a record shows a clock that is off by more than 30 seconds, the [Logger]
-// gets a warning with the attribute clock_offset. If the job is skipped by the record of a
-// longer period, it gets one with the attribute command, which ends that record.
+// gets a warning with the attribute clock_offset. If the key has the record of a
+// longer period, the error is [ErrInvalid], and has the command that ends that record.
 //
 // A call that finds the record of its period returns at once, as skipped. A call that finds another
 // holder waits for 5 seconds, and runs fn if that holder fails meanwhile. Otherwise it returns as
-// skipped or busy, without an error. [Wait] replaces the 5 seconds, but the wait is never longer
+// skipped or busy, without an error. It says busy only when the holder has renewed its lease, or after 60
+// seconds, so that it takes over from a dead holder. [Wait] replaces both times, but the wait is never longer
 // than half of what is left of the period. With [Every], the call also waits for a record that ends
 // within the wait, so that a job is not skipped because it starts a little early.
 //
@@ -86,14 +82,19 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	key = strings.Clone(key) // errors and log lines outlive the call
 	called := time.Now()
 	o := once{c: c, key: key, period: period, called: called, start: called, until: period.End(called)}
-	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
+	o.params = c.paramsOf(opts)
 	o.AwaitsServer = true  // or the next look could take the grant of a cancelled request for another holder
 	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
 	if err != nil {
 		return result, &Error{Op: "once", Key: key, Outcome: DidNotHappen, Err: err}
 	}
-	if half := o.until.Sub(called) / 2; o.Wait == 0 || o.Wait > half {
+	half := o.until.Sub(called) / 2
+	if !o.hasWait {
+		o.Wait = onceWait
+		o.life.giveUpAt = called.Add(min(extraWaitsLast, half))
+	}
+	if o.Wait == 0 || o.Wait > half {
 		o.Wait = half
 	}
 	o.waitEnds = called.Add(max(o.Wait, 0))
@@ -125,6 +126,7 @@ type once struct {
 	warned   bool // of a clock
 	// sawOwnLock says that the holder at the last look was a lock that this client has released.
 	sawOwnLock bool
+	life       lifeSign
 }
 
 // planPeriod sets the end of the period when the key is granted. An aligned period is computed anew,
@@ -138,33 +140,6 @@ func (o *once) planPeriod(granted time.Time) {
 	o.until = o.period.End(later(o.start, granted.Add(-min(o.period.every/100, time.Second))))
 }
 
-// checkClock compares a record's end with its lease, which the server counts on its own clock.
-func (o *once) checkClock(record OnceResult, lease time.Duration) {
-	offset := time.Until(record.Until) - lease
-	if o.warned || offset.Abs() <= farOff {
-		return
-	}
-	o.warned = true
-	text := "stile: a clock is far off, so the job may be skipped or run twice: check this machine and the one that made the record"
-	if offset < 0 {
-		text += ", unless the servers were away for so long"
-	}
-	o.c.warn(slog.LevelWarn, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
-}
-
-// checkPeriod warns of a record that outlasts any that this call's period gives. Both of its times
-// come from one clock, so the clock of this machine does not count.
-func (o *once) checkPeriod(record OnceResult, token uint64) {
-	latest := o.period.End(record.At.Add(clocksAgree))
-	if record.At.IsZero() || !record.Until.After(latest) {
-		return
-	}
-	quoted := strings.ReplaceAll(o.key, "'", `'\''`)
-	command := fmt.Sprintf("stile release --token %d -- '%s'", token, quoted)
-	o.c.warn(slog.LevelWarn, "stile: the job is skipped by the record of a longer period, or of another time zone. To end that record, run the command",
-		"key", o.key, "until", record.Until, "token", token, "command", command)
-}
-
 // decide returns the lock if the job is to run here, or else why not.
 func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 	hasTriedLate := false
@@ -174,6 +149,9 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 			result, err := o.look(ctx)
 			if o.exact = !errors.Is(err, errors.ErrUnsupported); o.exact && err != nil {
 				return nil, OnceResult{}, err
+			}
+			if result.Busy && over && !o.sawOwnLock {
+				over = !o.waitForLife()
 			}
 			endsAsBusy := result.Busy && over
 			if result.Skipped || endsAsBusy && !o.sawOwnLock {
@@ -215,16 +193,28 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 	}
 }
 
+// waitForLife makes the wait longer if the holder may be dead, and reports whether it has.
+func (o *once) waitForLife() bool {
+	wait, waits := o.life.nextWait()
+	if waits {
+		o.waitEnds = time.Now().Add(wait)
+		o.logged = true // a living holder causes this wait too, so it is no long wait
+	}
+	return waits
+}
+
 // look tells whether the key has the record of this period, or another holder. It removes
 // the record of an earlier period, whose lease an outage may have extended.
 func (o *once) look(ctx context.Context) (OnceResult, error) {
 	for {
+		asked := time.Now()
 		h, named, err := o.c.who(ctx, o.key, 0, protocol.NoQueue)
 		if h == nil {
 			return OnceResult{}, err
 		}
 		record, ok := parseRecord(h.Value)
 		if !ok {
+			o.life.note(h, asked)
 			o.c.step(func(m *machine.Machine) { o.sawOwnLock = m.HasReleased(o.key, h.Token) })
 			// Its acquires are too short to count as a long wait.
 			waitsLong := time.Since(o.called) >= machine.LongWait && time.Now().Before(o.waitEnds)
@@ -236,8 +226,7 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 		}
 		o.checkClock(record, h.Left)
 		if record.Until.After(o.horizon) {
-			o.checkPeriod(record, h.Token)
-			return record, nil
+			return record, o.checkPeriod(record, h.Token)
 		}
 		o.start = later(o.start, record.Until)
 		o.c.pause(ctx, time.Until(record.Until))
@@ -248,20 +237,6 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 			return OnceResult{}, err
 		}
 	}
-}
-
-const recordTime = "2006-01-02T15:04:05.000Z"
-
-func parseRecord(value string) (OnceResult, bool) {
-	text, ok := strings.CutPrefix(value, "once ")
-	fields := map[string]string{}
-	for field := range strings.SplitSeq(text, " ") {
-		name, is, _ := strings.Cut(field, "=")
-		fields[name] = is
-	}
-	until, err := time.Parse(recordTime, fields["until"])
-	at, _ := time.Parse(recordTime, fields["at"])
-	return OnceResult{Skipped: true, By: fields["by"], At: at, Until: until}, ok && err == nil
 }
 
 // checkLongest refuses a period that is longer than the servers' longest lease.

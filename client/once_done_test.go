@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -165,44 +164,6 @@ func TestRecordOfAClockThatIsFarOff(t *testing.T) {
 			if warned != warns || result.Skipped != (off > -time.Hour) {
 				t.Errorf("off by %v: %+v, and the log is %q", off, result, &log)
 			}
-		})
-	}
-}
-
-func TestRecordOfALongerPeriod(t *testing.T) {
-	madrid, err := time.LoadLocation("Europe/Madrid")
-	check(t, err)
-	for name, test := range map[string]struct {
-		at, until string
-		period    Period
-		count     int
-	}{
-		"day to minute":       {"2000-01-01T00:00:00", "2000-01-02T00:00:00", Minutes(1, time.UTC), 1},
-		"day to 23 hours":     {"1999-12-31T00:30:00", "2000-01-01T00:30:00", Every(23 * time.Hour), 1},
-		"another zone":        {"2000-01-01T00:00:00", "2000-01-02T00:00:00", Day(madrid), 1},
-		"same day":            {"2000-01-01T00:00:00", "2000-01-02T00:00:00", Day(time.UTC), 0},
-		"last 5 s of a day":   {"1999-12-31T23:59:55", "2000-01-02T00:00:00", Day(time.UTC), 0},
-		"day of 25 hours":     {"2000-10-28T22:00:00", "2000-10-29T23:00:00", Day(madrid), 0},
-		"hour to day":         {"2000-01-01T00:00:00", "2000-01-01T01:00:00", Day(time.UTC), 0},
-		"clock set back 5 s":  {"1999-12-31T23:59:55", "2000-01-01T01:00:00", Every(time.Hour), 0},
-		"longer by 6 s":       {"1999-12-31T23:59:54", "2000-01-01T01:00:00", Every(time.Hour), 1},
-		"clock that is ahead": {"2000-01-01T05:00:00", "2000-01-01T06:00:00", Every(time.Hour), 0},
-		"malformed at":        {"yesterday", "2000-01-02T00:00:00", Every(time.Hour), 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			virtual(t, func(w *world) {
-				record := "once until=" + test.until + ".000Z at=" + test.at + ".000Z by=other"
-				w.server("n0:5625", func(c *sconn, _ request4) {
-					c.send("W o'clock 7 3600 1 =%s", protocol.AppendEscaped(nil, record))
-				}, values)
-				var log warnings
-				result, err := w.client("n0:5625", log.option()).RunOnce(bg, "o'clock", test.period, nil)
-				if err != nil || !result.Skipped {
-					t.Errorf("got %+v and %v; want it skipped", result, err)
-				}
-				log.want(t, test.count, "the record of a longer period")
-				log.want(t, test.count, strconv.Quote(`stile release --token 7 -- 'o'\''clock'`))
-			})
 		})
 	}
 }

@@ -282,8 +282,8 @@ func Wait(d time.Duration) AcquireOption { return AcquireOption{kind: optWait, d
 // Lease asks for a lease of d, in whole milliseconds and at least one: Lease(30)
 // is 30 nanoseconds, and refused. When it ends without a
 // [Lock.Keep], the server takes the key back and hands it to the next in
-// line. 0, the default, asks for the server's own default; the server may
-// grant less than was asked, never more. Choose several times the longest
+// line, so give [Client.Acquire] the option [Renewed] too. 0 is the same as no Lease, and asks for
+// the server's own default. The server may grant less than was asked, never more. Choose several times the longest
 // pause you expect from the holder, and short enough to wait out its death.
 func Lease(d time.Duration) AcquireOption { return AcquireOption{kind: optLease, d: d} }
 
@@ -311,8 +311,8 @@ func Shared() AcquireOption { return AcquireOption{kind: optShared} }
 // Renewed has the lease renewed in the background until the lock is released or
 // lost, or the client is closed; [Lock.Context] tells of a loss. A lock that the
 // program forgets to release stays held for as long as the program runs, or until its [MaxHold].
-// [Client.Resume] and all calls that run a function, such as [Client.Do], renew without this
-// option.
+// [Client.Resume], all calls that run a function, such as [Client.Do], and a [Client.Acquire] without
+// [Lease] renew without this option.
 func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
 
 // Value is kept with the grant, for [Client.Holder], [Client.Watch] and operators to
@@ -340,6 +340,7 @@ func AwaitAnswer(search time.Duration) AcquireOption {
 // params is what the options of an acquire say.
 type params struct {
 	machine.Options
+	hasWait bool
 	invalid error
 }
 
@@ -348,6 +349,7 @@ func newParams(opts []AcquireOption) (p params) {
 		switch o.kind {
 		case optWait:
 			p.Wait = o.d
+			p.hasWait = true
 		case optLease:
 			p.Lease = o.d
 		case optValue:

@@ -87,6 +87,14 @@ func (p Period) End(now time.Time) time.Time {
 	return end
 }
 
+// longest is the length of a whole period in any time zone, also if the clocks change within it.
+func (p Period) longest() time.Duration {
+	if p.days > 0 {
+		return time.Duration(p.days*24+2) * time.Hour
+	}
+	return p.every + time.Duration(p.minutes)*time.Minute
+}
+
 // needs is the longest lease that servers must grant. A record may last a twelfth more, which
 // covers the 25th hour of a day, and the 5 seconds before a minute.
 func (p Period) needs(left time.Duration) time.Duration {

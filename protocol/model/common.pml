@@ -10,6 +10,7 @@
 #define I_ran_twice      3 /* a job ran twice in one period */
 #define I_record_cut     4 /* a record ends before its period */
 #define I_token_fell     5 /* a token did not rise */
+#define I_dead_is_busy   6 /* once has taken a dead holder for a running job, before its wait had to end */
 
 /* The settings of a run. They are read when it starts, so that one build serves all runs. */
 int features;

@@ -140,7 +140,7 @@ func TestOnceNamesTheCommandThatEndsALongerPeriod(t *testing.T) {
 		t.Errorf("the same period gives %+v; want no output", same)
 	}
 	shorter := once("minute")
-	shorter.want(t, 0, "the record of a longer period")
+	shorter.want(t, 125, "the record of a longer period")
 	_, command, _ := strings.Cut(shorter.stderr, "run: stile ")
 	run(t, n.env(), "lock", "other", "--", "sh", "-c", `"$0" `+command, stile).want(t, 0)
 	again := once("minute")
@@ -155,4 +155,12 @@ func TestOnceWarnsOfAClock(t *testing.T) {
 	record := "once until=" + time.Now().Add(48*time.Hour).UTC().Format("2006-01-02T15:04:05.000Z") + " by=ahead@host:1"
 	run(t, n.env(), "acquire", "k", "--lease", "1h", "--value", record).want(t, 0)
 	run(t, n.env(), "once", "k", "--every", "15 minutes", "false").want(t, 0, "the clock of this machine or of ahead@host:1 is off by 4")
+}
+
+func TestOnceTakesOverFromADeadHolder(t *testing.T) {
+	t.Parallel()
+	env := startNode(t).env()
+	acquired(t, env, "k", "--lease", "7s")
+	run(t, env, "once", "k", "--every", "1h", "--wait", "0", "-E", "9", "true").want(t, 9)
+	run(t, env, "once", "k", "--every", "1h", "-E", "9", "echo", "ran").want(t, 0, "ran")
 }

@@ -19,7 +19,7 @@ import (
 type onceCommand struct {
 	Every string        `required:"" placeholder:"PERIOD" help:"A period that is aligned to the clock: minute, 15minutes (any number that divides 60), hour, day, week or month. A duration like 90m instead sets the minimum time between two runs."`
 	Zone  string        `placeholder:"NAME" help:"The time zone of an aligned period, like Europe/Madrid (default: this machine's)."`
-	Wait  time.Duration `short:"w" default:"5s" placeholder:"DURATION" help:"How long to wait while another machine runs the command (${default}). If that run fails in this time, the command runs here."`
+	Wait  time.Duration `short:"w" default:"5s" placeholder:"DURATION" help:"How long to wait while another machine runs the command (${default}, and up to 60s until that machine has shown a sign of life). If that run fails in this time, the command runs here."`
 	running
 	MaxHold          time.Duration `placeholder:"DURATION" help:"End the command when it has run for this long, like 6h: SIGTERM, and SIGKILL after --grace."`
 	ConflictExitCode int           `short:"E" default:"0" placeholder:"N" help:"Exit status if another machine has run the command, or runs it now (${default})."`
@@ -36,19 +36,19 @@ If the line has &&, | or >, give all of it to bash -o pipefail -c. Otherwise the
 
     0 4 * * * stile once backup --every day -- bash -o pipefail -c 'dump | gzip >db.gz && upload db.gz'
 
-When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds. After you shorten the period, the old record still counts: stile warns, and prints the command that ends it.
+When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints the record, and so does stile once on a terminal or with -v. Use KEY for nothing else, because stile mistakes any other lock on KEY for a running command, and skips the run silently. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that a clock is off by more than 30 seconds. After you shorten the period, stile fails while the old record lasts, and prints the command that ends it.
 
-If the command fails, the next machine that asks runs it again. If the machine dies during the run, another machine can take over when the lease has expired. By default, however, the other machines wait for only 5 seconds, so usually none is left to take over. With --wait 1h they wait for an hour, but at most for half of the remaining period. A command that hangs blocks all other machines, so limit its time with --max-hold.
+If the command fails, the next machine that asks runs it again. If the machine dies during the run, another machine can take over when the lease has expired. By default, the other machines wait for 5 seconds, and beyond that only until the running machine renews its lease, for a minute at most. So a call that comes after the death takes over, but usually no earlier call is left. With --wait 1h they wait for an hour, but at most for half of the remaining period. A command that hangs blocks all other machines, so limit its time with --max-hold.
 
 For a job that cron or a timer starts, use an aligned period: --every 15minutes begins at :00, :15, :30 and :45, and --every day at midnight, also with daylight saving time. Choose the longest period that fits between two starts, such as --every hour for a job every 6 hours. A duration like --every 15m counts from the start of stile, or from the end of its wait. A late run can therefore block the next run: if the run for 10:00 starts at 10:01, the run at 10:15 is skipped. Only 5 seconds of lateness are tolerated. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease. A week needs a limit of 168h, and a month needs 744h.
 
 The command can still run twice: servers without --replication quorum grant KEY on both sides of a network partition, and servers with --replication async can forget their locks in a crash or a restart. A paused machine may resume while another machine runs the command. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-Signals, the lease and leftover processes work as in stile lock. If you press Ctrl+C, or stile gets SIGTERM, SIGINT, SIGQUIT or SIGHUP, the run doesn't count, even if the command exits with 0. Another machine can then run the command, and stile exits with 128+N.
+Signals, the lease and leftover processes work as in stile lock. A run counts as done even if stile then fails because of a leftover process. If you press Ctrl+C, or stile gets SIGTERM, SIGINT, SIGQUIT or SIGHUP, the run doesn't count, even if the command exits with 0. Another machine can then run the command, and stile exits with 128+N.
 
 If no server is available when the command ends, stile keeps trying to store the record until the lease ends. If that fails, stile says "the job ran, but that is not recorded".
 
-Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, or the run is not recorded, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found, 128+N stopped by signal N.`
+Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, or the run is not recorded, 124 ended by --max-hold, 125 stile itself failed, or has ended a leftover process, 126 the command can't be started, 127 it was not found, 128+N stopped by signal N.`
 }
 
 func (k *onceCommand) Run(a *app) error {
@@ -59,9 +59,9 @@ func (k *onceCommand) Run(a *app) error {
 	if k.Wait < 0 || k.MaxHold < 0 {
 		return failed(ExitFailure, "--wait and --max-hold can't be negative: give a duration like 1h")
 	}
-	wait := k.Wait
-	if wait == 0 {
-		wait = -1 // the client takes 0 for no limit
+	opts := []client.AcquireOption{client.Lease(k.Lease)}
+	if a.given["wait"] > 0 {
+		opts = append(opts, client.Wait(cmp.Or(k.Wait, -1))) // the client takes 0 for no limit
 	}
 	if err := checkStatus("--conflict-exit-code", k.ConflictExitCode); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (k *onceCommand) Run(a *app) error {
 		// The record is sent for up to a whole lease, which a signal cuts short.
 		context.AfterFunc(signals.ctx, func() { time.AfterFunc(hurriedRelease, func() { _ = c.Close() }) })
 		return nil
-	}, client.Wait(wait), client.Lease(k.Lease))
+	}, opts...)
 	stopSaying()
 	stopLooking()
 
@@ -109,7 +109,7 @@ func (k *onceCommand) Run(a *app) error {
 	case !ran && signals.ctx.Err() != nil:
 		return interrupted(signals.got())
 	case !ran && err != nil:
-		return k.refused(err)
+		return k.refused(a, err)
 	case !ran:
 		switch {
 		case !a.Verbose && !onTerminal(a.Err):
@@ -138,12 +138,24 @@ func (k *onceCommand) Run(a *app) error {
 	case err != nil:
 		a.warn("the command is done and its period is over, but the lock could not be released: %v", err)
 	}
-	return nil
+	return a.checkLeftovers(out)
+}
+
+// longerRecordError is the client's error for the record of a longer period.
+type longerRecordError interface {
+	error
+	Record() (token uint64, until time.Time)
 }
 
 // refused is the error of a command that was not run. The client only knows what is left of the
 // period: with a lease that is just enough for that, the next whole one would fail again.
-func (k *onceCommand) refused(err error) error {
+func (k *onceCommand) refused(a *app, err error) error {
+	longer, isLonger := errors.AsType[longerRecordError](err)
+	if isLonger {
+		token, until := longer.Record()
+		return failed(ExitFailure, "%q has the record of a longer period, until %s, so the command was not run. To end that record, run: %s",
+			k.Key, until.Local().Format(time.RFC3339), a.releaseLine(k.Key, token, ""))
+	}
 	release := unansweredRelease(err)
 	if release != nil && errors.Is(release, client.ErrLeaseLost) {
 		// The command has not begun, so the outage is the news, and not the loss.

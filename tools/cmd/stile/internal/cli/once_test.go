@@ -105,7 +105,7 @@ func TestPeriodTooLong(t *testing.T) {
 		if test.needs != "" {
 			want += " to " + test.needs
 		}
-		if got := k.refused(test.err); got.Error() != want || !errors.Is(got, test.err) {
+		if got := k.refused(nil, test.err); got.Error() != want || !errors.Is(got, test.err) {
 			t.Errorf("--every %s: %q, want %q", test.every, got, want)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
-// onceWarnings prints the client's warnings about a shortened lease, a longer period and a far-off clock, which it
+// onceWarnings prints the client's warnings about a shortened lease and a far-off clock, which it
 // knows by their attributes. It drops the client's other warnings, or cron would mail each failover.
 type onceWarnings struct{ a *app }
 
@@ -29,12 +29,6 @@ func (w onceWarnings) Handle(_ context.Context, r slog.Record) error {
 	granted, isCut := attrs["granted"].Any().(time.Duration)
 	if isCut {
 		w.a.warnOfCut(granted, attrs["asked"].Duration())
-	}
-	until, isLonger := attrs["until"].Any().(time.Time)
-	if isLonger {
-		key := attrs["key"].String()
-		w.a.warn("warning: %q is skipped by the record of a longer period, or of another time zone, until %s. To end that record, run: %s",
-			key, until.Local().Format(time.RFC3339), w.a.releaseLine(key, attrs["token"].Uint64(), ""))
 	}
 	offset, found := attrs["clock_offset"].Any().(time.Duration)
 	if !found {
