@@ -13,7 +13,7 @@ import (
 
 // DialEnv is [Dial] with the settings of the environment, which the program stile reads as well:
 //
-//	STILE_ADDRS        the addresses; 127.0.0.1:5625 if it is unset or empty
+//	STILE_ADDRS        the addresses; 127.0.0.1:5625 if it is unset
 //	STILE_SECRET_FILE  see [SecretFile]
 //	STILE_TLS          true: TLS with this machine's authorities; the next three imply TLS
 //	STILE_TLS_CA       PEM file with the authorities of the servers
@@ -28,25 +28,21 @@ import (
 //
 // A variable that can't be used gives an error that wraps [ErrInvalid] and names it. That includes
 // an empty one, as TLS must not be off because a script had no value for
-// STILE_TLS_CA. The likely mistake STILE_SECRET is an error too, and so are STILE_ADDR and
-// STILE_ADDRESS without STILE_ADDRS. Other STILE_ variables are ignored, with a warning to the
+// STILE_TLS_CA. The likely mistake STILE_SECRET is an error too, and so is a misspelt
+// STILE_ADDRS if the right one is unset. Other STILE_ variables are ignored, with a warning to the
 // [Logger] if the name looks misspelt.
 func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
 	cfg := newConfig(opts)
-	warnOfMisspelt(cfg.logQueue, os.Environ())
+	misspelt := checkVariables(cfg.logQueue, os.Environ())
 	addrs, err := cfg.readEnv(os.LookupEnv)
-	cfg.err = cmp.Or(cfg.err, err)
+	cfg.err = cmp.Or(cfg.err, misspelt, err)
 	return dialWith(ctx, addrs, cfg)
 }
 
 // readEnv sets what the options have left open, and returns the addresses.
 func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string, err error) {
 	e := environment{lookUp: lookUp}
-	if addrs, _ = lookUp("STILE_ADDRS"); strings.TrimSpace(addrs) == "" {
-		addrs = "127.0.0.1:" + defaultPort
-		e.refuse("STILE_ADDR", "the addresses belong in STILE_ADDRS")
-		e.refuse("STILE_ADDRESS", "the addresses belong in STILE_ADDRS")
-	}
+	addrs = cmp.Or(e.get("STILE_ADDRS"), "127.0.0.1:"+defaultPort)
 	_, err = parseAddresses(addrs)
 	e.check("STILE_ADDRS", err)
 	e.refuse("STILE_SECRET", "put the secret into a file, and name that in STILE_SECRET_FILE")

@@ -26,7 +26,7 @@ func fromEnv(variables []string, opts ...Option) (config, string, error) {
 }
 
 func TestEnvironment(t *testing.T) {
-	cfg, addrs, err := fromEnv([]string{"STILE_ADDRS=", "STILE_TLS=No", "STILE_OF_THE_PROGRAM=1"})
+	cfg, addrs, err := fromEnv([]string{"STILE_TLS=No", "STILE_OF_THE_PROGRAM=1"})
 	if check(t, err); addrs != "127.0.0.1:5625" || cfg.tlsFiles != nil || cfg.name != defaultName() {
 		t.Errorf("the defaults: %s, %+v", addrs, cfg)
 	}
@@ -65,8 +65,8 @@ func TestEnvironment(t *testing.T) {
 func TestBadEnvironment(t *testing.T) {
 	for variable, want := range map[string]string{
 		"STILE_ADDRS=a:b":         "host:port",
-		"STILE_ADDR=a":            "STILE_ADDRS",
-		"STILE_ADDRESS=a":         "STILE_ADDRS",
+		"STILE_ADDRS=":            "without a value",
+		"STILE_ADDRS= ":           "without a value",
 		"STILE_SECRET=sesame":     "STILE_SECRET_FILE",
 		"STILE_SECRET_FILE=gone":  "gone",
 		"STILE_NAME=a b":          "1 to 64 bytes",

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -20,15 +21,22 @@ const (
 	variableOfNodes = "STILE_TLS_CRL"
 )
 
-// warnOfMisspelt names the variables that look misspelt. It never shows a value, which may be a secret.
-func warnOfMisspelt(log *logqueue.Queue, environ []string) {
+// checkVariables names the variables that look misspelt. It never shows a value, which may be a secret. A misspelt
+// STILE_ADDRS is an error, because the client would lock at the local node (SPEC.md 13.26).
+func checkVariables(log *logqueue.Queue, environ []string) error {
+	hasAddrs := slices.ContainsFunc(environ, func(entry string) bool { return strings.HasPrefix(entry, "STILE_ADDRS=") })
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
 		meant := meantVariable(name)
+		meansAddrs := meant == "STILE_ADDRS" || strings.HasPrefix(name, "STILE_") && strings.HasPrefix(strings.ToUpper(name), "STILE_ADDR")
+		if meansAddrs && !hasAddrs {
+			return fmt.Errorf("%w: %q: there is no such setting: the addresses belong in STILE_ADDRS", ErrInvalid, name)
+		}
 		if meant != "" {
 			log.Warn("stile: an environment variable looks misspelt, and is ignored: rename it", "name", name, "meant", meant)
 		}
 	}
+	return nil
 }
 
 // meantVariable returns the variable that name is a misspelling of, or "".

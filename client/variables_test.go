@@ -1,6 +1,8 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -17,6 +19,35 @@ func TestMisspeltVariables(t *testing.T) {
 		if meantVariable(name) != "" {
 			t.Errorf("%s looks misspelt", name)
 		}
+	}
+}
+
+func TestMisspeltAddressesDoNotLeadToTheLocalNode(t *testing.T) {
+	for _, v := range vectors[struct {
+		Name    string
+		Refused bool
+	}](t, "../protocol/testdata/vectors/variables.json") {
+		t.Run(v.Name, func(t *testing.T) {
+			t.Setenv(v.Name, "sesame")
+			dial := func() (err error) {
+				virtual(t, func(w *world) {
+					var c *Client
+					c, err = DialEnv(bg, Dialer(w.net.DialContext), Logger(slog.New(slog.DiscardHandler)))
+					if err == nil {
+						check(w.t, c.Close())
+					}
+				})
+				return err
+			}
+			err := dial()
+			said := fmt.Sprint(err)
+			isRefused := errors.Is(err, ErrInvalid) && strings.Contains(said, v.Name) && strings.Contains(said, "belong in STILE_ADDRS")
+			if isRefused != v.Refused || (err == nil) == v.Refused || strings.Contains(said, "sesame") {
+				t.Errorf("the error is %v", err)
+			}
+			t.Setenv("STILE_ADDRS", "n0")
+			check(t, dial())
+		})
 	}
 }
 

@@ -87,3 +87,14 @@ func TestRunsInFIPSOnlyMode(t *testing.T) {
 	env := append(startNode(t).env(), "GODEBUG=fips140=only")
 	run(t, env, "lock", "k", "--", "echo", "it has run").want(t, 0, "it has run")
 }
+
+func TestMisspeltAddressesDoNotLeadToTheLocalNode(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for _, name := range []string{"STILE_ADDRESS", "STILE_ADDRESSES", "STILE_addrs", "STILE_ADDRS_LIST"} {
+		env := []string{name + "=" + n.addr}
+		run(t, env, "holder", "k").want(t, 125, name+", but the addresses belong in STILE_ADDRS")
+		run(t, env, "lock", "k", "--addrs", n.addr, "true").want(t, 0)
+		run(t, append(env, n.env()...), "lock", "k", "true").want(t, 0)
+	}
+}

@@ -453,6 +453,10 @@ func (a *app) name() string { return cmp.Or(a.Name, defaultName()) }
 
 // connect makes a client of the servers.
 func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Client, error) {
+	err := a.checkDefaultAddrs()
+	if err != nil {
+		return nil, err
+	}
 	// stile reports failures in its own words, which the client's other warnings would repeat.
 	opts = append([]client.Option{client.Logger(slog.New(waitWarnings{a}))}, opts...)
 	opts = append(opts, client.Name(a.name()), client.RetryFor(a.retryFor(defaultRetry)))
