@@ -8,8 +8,12 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// Acquire waits until the caller holds key and returns the lock. It does not
-// renew the lease unless [Renewed] is among the options; [Client.Do] always does.
+// Acquire waits until the caller holds key and returns the lock.
+//
+// Without [Lease], the client renews the lease by default. That ends with a call of [Lock.Keep] or [Lock.Renew].
+// It also ends, with a warning, when the garbage collector finds that nothing refers to the Lock.
+// With Lease, the client renews only if [Renewed] is among the options. [Client.Do] always renews.
+//
 // See also [Wait], [Lease], [Share], [Shared], [Value], [MaxHold] and [AwaitAnswer]; ctx ends the call at once.
 // Keys are any 1 to 255 bytes, each above 0x20 and not 0x7F, except the single byte
 // "?"; they are compared byte by byte, and [KeyOf] makes one from any text. The
@@ -26,7 +30,16 @@ import (
 // The outcome is [DidNotHappen] when a server said so or nothing was sent, else
 // [MayHaveHappened]: the key may have been taken for a moment.
 func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
-	return c.acquireTraced(ctx, key, c.paramsOf(opts))
+	p := c.paramsOfHandle(opts)
+	l, err := c.acquireTraced(ctx, key, p)
+	return l.handedOut(&p), err
+}
+
+// paramsOfHandle is paramsOf for a call that leaves the release to the program.
+func (c *Client) paramsOfHandle(opts []AcquireOption) params {
+	p := c.paramsOf(opts)
+	p.RenewsByDefault = p.Lease == 0 && !p.Renews
+	return p
 }
 
 // TryAcquire is an Acquire that does not wait: the caller holds the lock, or
@@ -39,9 +52,10 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 // effect. The call takes longer if it waits for this client's own unanswered release of the key, as
 // with [FastRelease], or for a slow [Logger].
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
-	p := c.paramsOf(opts)
+	p := c.paramsOfHandle(opts)
 	p.Wait = protocol.NoQueue
-	return c.acquireTraced(ctx, key, p)
+	l, err := c.acquireTraced(ctx, key, p)
+	return l.handedOut(&p), err
 }
 
 // acquire is Acquire without events.

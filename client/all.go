@@ -18,6 +18,7 @@ const maxKeys = 1000
 type Locks struct {
 	c      *Client
 	grants []*machine.Grant // ascending by key
+	locks  []*Lock          // of the grants, as the program gets them
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -28,13 +29,13 @@ type Locks struct {
 // order they name their keys. Duplicates count once.
 //
 // [Wait] is for all keys together; the other options are for each. While the call
-// waits, it renews the keys that it has. Afterwards it does so only with [Renewed].
+// waits, it renews the keys that it has. Afterwards they are renewed as by [Client.Acquire].
 //
 // The errors are those of [Client.Acquire], and [ErrLeaseLost] if a key was lost
 // before the last one was granted. After an error all keys are released.
 func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireOption) (*Locks, error) {
 	began := time.Now()
-	ls, err := c.acquireAll(ctx, keys, c.paramsOf(opts))
+	ls, err := c.acquireAll(ctx, keys, c.paramsOfHandle(opts))
 	if c.cfg.onEvent == nil {
 		return ls, err
 	}
@@ -71,7 +72,10 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Lock
 	if result.Err != nil {
 		return nil, result.Err
 	}
-	ls := &Locks{c: c, grants: result.Grants}
+	ls := &Locks{c: c, grants: result.Grants, locks: make([]*Lock, len(keys))}
+	for i, g := range ls.grants {
+		ls.locks[i] = lockOf(g).handedOut(&p)
+	}
 	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
 	ls.attach(ls.cancel)
 	return ls, nil
@@ -113,7 +117,7 @@ func (ls *Locks) Lock(key string) *Lock {
 	if !isFound {
 		return nil
 	}
-	return lockOf(ls.grants[i])
+	return ls.locks[i]
 }
 
 // Context returns a context that ends when that of any lock does, with its cause.

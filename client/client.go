@@ -83,6 +83,7 @@ func newClient(cfg config, addresses []machine.Address) *Client {
 		NewGrant:           c.newGrant,
 		NewError:           newError,
 		NewServerError:     newServerError,
+		IsForgotten:        isForgotten,
 	})
 	c.driver = driver.New(m, driver.Settings{Planner: planner, Dial: cfg.dial, Handle: c.handle})
 	c.step(func(*machine.Machine) {}) // it begins to dial

@@ -189,7 +189,7 @@ func TestCheckAsksWhoHoldsTheKey(t *testing.T) {
 					}
 					c.send("%s", answer)
 				}, values)
-				l := w.must(w.client("n0:5625"), "k")
+				l := w.must(w.client("n0:5625"), "k", Lease(time.Minute))
 				held := l.Context()
 				synctest.Wait()
 				s.cut()

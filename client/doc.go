@@ -11,8 +11,8 @@
 //	}, client.Wait(5*time.Second))
 //
 // [Client.Do] renews the lease while the function runs, ends its context if the
-// lock is lost, and releases the key. [Client.Acquire] leaves all three to the
-// caller: its lock ends with the lease, unless it was acquired with [Renewed].
+// lock is lost, and releases the key. [Client.Acquire] leaves the release to the
+// caller. With [Lease], its lock ends with that lease, unless it was acquired with [Renewed].
 // [Client.RunIfFree] skips the function if the key is busy.
 // [KeyOf] makes a key from any text. [DialEnv] takes its settings from the environment.
 //

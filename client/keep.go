@@ -11,7 +11,7 @@ import (
 // Keep makes the lease end after lease from now, which may be sooner than
 // before. In whole milliseconds; 0 asks for as much as was granted last. The
 // server may grant less. On success [Lock.Expires] tells the new end, and
-// later renewals ask for the new lease.
+// later renewals ask for the new lease. Keep ends the default renewal of [Client.Acquire].
 //
 // It goes on, over any connection, until an answer comes, ctx ends, or the
 // lease has ended. The errors: [ErrLeaseLost] when the lease has ended by the
@@ -71,8 +71,10 @@ func (c *Client) checkKeep(ctx context.Context, key string, g *machine.Grant, le
 // lock is not held any more, and returns then; [Lock.Context] tells which. It
 // asks for the lease that the lock was acquired or resumed with, or for that of
 // the latest [Lock.Keep]. [Client.Do] does this by itself. Where the server does
-// not speak keep it returns early, and the lease ends when it ends.
+// not speak keep it returns early, and the lease ends when it ends. Renew ends the default
+// renewal of [Client.Acquire], even if ctx has ended already.
 func (l *Lock) Renew(ctx context.Context) {
+	l.c.step(func(m *machine.Machine) { m.EndDefaultRenewal(&l.grant) })
 	if ctx.Err() == nil {
 		l.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Renew(call, &l.grant) })
 	}

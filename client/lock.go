@@ -9,12 +9,17 @@ import (
 
 // Lock is a key that the caller holds, until it is released or its lease
 // ends. Its methods are safe for use by many goroutines.
-type Lock struct {
+type Lock struct{ *lockState }
+
+// lockState is what the client has of a lock.
+type lockState struct {
+	own   Lock // for the client's own use, and for a program that needs no handle
 	c     *Client
 	grant machine.Grant
 	view  *view // nil until it is needed; it is used only within a step
 	// isInBlock: Do or a similar call releases it, and returns a loss.
 	isInBlock bool
+	handle    handle
 }
 
 // view is what users have got of a lock.
@@ -29,9 +34,10 @@ type view struct {
 
 // newGrant makes a lock and its grant in one allocation.
 func (c *Client) newGrant() *machine.Grant {
-	l := &Lock{c: c}
-	l.grant.Owner = l
-	return &l.grant
+	state := &lockState{c: c}
+	state.own.lockState = state
+	state.grant.Owner = &state.own
+	return &state.grant
 }
 
 // lockOf returns nil for nil.

@@ -59,7 +59,7 @@ func TestARefusedAddressIsLoggedOnceAndSkipped(t *testing.T) {
 			w.server("127.0.0.1:1", obliging)
 			log := &logWriter{before: func() {}}
 			c := w.client(addrs, Secret("sesame"), lookingUp(0, "10.0.0.1", "127.0.0.1"), FreeAfterExit(time.Second), log.option(), func(c *config) { c.dialLifeline = w.net.DialContext })
-			w.must(c, "k")
+			w.must(c, "k", Lease(30*time.Second))
 			time.Sleep(time.Minute)
 			synctest.Wait()
 			warnings := log.count("level=WARN msg=\"stile: an address beyond loopback is skipped")

@@ -321,7 +321,7 @@ func TestUnlistedAddressDown(t *testing.T) {
 		s := w.server("n9:5625", obliging)
 		c := w.client("n0:5625")
 		time.Sleep(time.Second)
-		w.must(c, "k")
+		w.must(c, "k", Lease(30*time.Second))
 		s.stop()
 		time.Sleep(2 * time.Minute)
 		if got := len(w.net.Dials("n9:5625")); got < 9 || got > 11 {

@@ -22,8 +22,8 @@ var LostLock = &analysis.Analyzer{
 	Name: "lostlock",
 	Doc: `report locks that are not released on some path
 
-A lock that nobody releases is held until its lease ends, and everybody else
-waits for that long:
+A lock that nobody releases is held until its renewals and its lease have ended,
+and everybody else waits for that long:
 
 	lock, err := c.Acquire(ctx, "orders/42")
 	if err != nil {

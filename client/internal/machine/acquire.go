@@ -28,6 +28,8 @@ type Options struct {
 	Value   string
 	Share   uint16 // as in [protocol.Request]
 	Renews  bool
+	// RenewsByDefault has the lock renewed until its user takes that over, or has forgotten the lock.
+	RenewsByDefault bool
 	// IsQuiet says that a long wait is normal, and is not logged.
 	IsQuiet bool
 	// IsInternal says that the key is the client's own: a claim, or the probe of once.

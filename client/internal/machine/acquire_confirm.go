@@ -55,6 +55,7 @@ func (a *acquire) handOut(g *Grant) {
 	g.EndWork = a.EndWork
 	g.maxHold = a.MaxHold
 	g.renewal.isAutomatic = a.Renews
+	g.renewal.isDefault = a.RenewsByDefault
 	g.schedule()
 	a.call.Grant = g
 	a.succeed()

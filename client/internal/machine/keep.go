@@ -62,6 +62,7 @@ type keep struct {
 
 // Keep makes the lease end after lease from now. 0 asks for as much as was granted last.
 func (m *Machine) Keep(call *Call, g *Grant, lease time.Duration) {
+	m.EndDefaultRenewal(g)
 	if g.isResumed() {
 		g.keepWithClaim(call, lease)
 		return

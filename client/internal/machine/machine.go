@@ -29,6 +29,8 @@ type Settings struct {
 	NewGrant       func() *Grant
 	NewError       func(*Failure) error
 	NewServerError func(*protocol.Answer) error
+	// IsForgotten reports whether the program has dropped a lock with [Options.RenewsByDefault].
+	IsForgotten func(*Grant) bool
 }
 
 // Machine is the whole state of one client.

@@ -15,12 +15,13 @@ const retryForbidden = 3 * time.Second
 // renewal is the part of a grant that sends a keep after each third of the lease (SPEC.md 13.32).
 type renewal struct {
 	isAutomatic bool
+	isDefault   bool    // see Options.RenewsByDefault
 	isUrgent    bool    // the next keep is due at once
 	calls       []*Call // of Machine.Renew
 	restUntil   Time
 }
 
-func (r *renewal) isWanted() bool { return r.isAutomatic || len(r.calls) > 0 }
+func (r *renewal) isWanted() bool { return r.isAutomatic || r.isDefault || len(r.calls) > 0 }
 
 // StartRenewal has a lock renewed until it ends, or until [Machine.StopRenewal].
 func (m *Machine) StartRenewal(g *Grant) {
@@ -32,6 +33,13 @@ func (m *Machine) StartRenewal(g *Grant) {
 func (m *Machine) StopRenewal(g *Grant) {
 	g.renewal.isAutomatic = false
 	g.dropUnwantedRenewal()
+}
+
+// EndDefaultRenewal leaves the renewals to the user. A keep that is under way goes on, because an unanswered one
+// would cap all later counts (SPEC.md 13.11).
+func (m *Machine) EndDefaultRenewal(g *Grant) {
+	g.renewal.isDefault = false
+	g.schedule()
 }
 
 // Renew has a lock renewed while call waits. The call finishes when the lock has ended, or can't be renewed.
@@ -101,6 +109,11 @@ func (g *Grant) restFromRenewal(pause time.Duration) {
 func (g *Grant) renew() {
 	g.isWatched = true
 	g.renewal.isUrgent = false
+	if g.renewal.isDefault && g.m.settings.IsForgotten(g) {
+		g.m.warn("stile: a lock was never released, and nothing refers to it, so its lease runs out", "key", g.key)
+		g.m.EndDefaultRenewal(g)
+		return
+	}
 	call := new(Call)
 	call.then = func() {
 		if call.failure != nil {

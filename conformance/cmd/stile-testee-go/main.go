@@ -180,6 +180,11 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return t.leave(r)
 	case "acquire_all":
 		set, err := c.AcquireAll(ctx, r.Keys, opts...)
+		if err == nil {
+			for _, key := range r.Keys {
+				endDefaultRenewal(set.Lock(key))
+			}
+		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.sets[r.ID] = set
@@ -257,7 +262,15 @@ func (t *testee) acquire(ctx context.Context, c *client.Client, r request, opts 
 	if err != nil {
 		return failed(err)
 	}
+	endDefaultRenewal(lock)
 	return t.granted(lock.Context(), r, lock)
+}
+
+// endDefaultRenewal leaves it to the request whether a lock is renewed.
+func endDefaultRenewal(lock *client.Lock) {
+	ended, end := context.WithCancel(context.Background())
+	end()
+	lock.Renew(ended)
 }
 
 // granted remembers a lock, and reports its loss when held, the context of its work, ends.

@@ -1,0 +1,109 @@
+package client
+
+import (
+	"context"
+	"runtime"
+	"testing"
+	"time"
+)
+
+// handles are the calls that leave the release to the program.
+var handles = map[string]func(c *Client, opts ...AcquireOption) (*Lock, error){
+	"Acquire":    func(c *Client, opts ...AcquireOption) (*Lock, error) { return c.Acquire(bg, "k", opts...) },
+	"TryAcquire": func(c *Client, opts ...AcquireOption) (*Lock, error) { return c.TryAcquire(bg, "k", opts...) },
+	"AcquireAll": func(c *Client, opts ...AcquireOption) (*Lock, error) {
+		locks, err := c.AcquireAll(bg, []string{"j", "k"}, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return locks.Lock("k"), locks.Lock("j").Release(bg)
+	},
+}
+
+// passWithCollections lets the default lease of 30 s pass several times.
+func passWithCollections() {
+	for range 8 {
+		time.Sleep(15 * time.Second)
+		runtime.GC()
+	}
+}
+
+func TestDefaultRenewal(t *testing.T) {
+	ended, end := context.WithCancel(bg)
+	end()
+	for name, test := range map[string]struct {
+		opts  []AcquireOption
+		then  func(c *Client, l *Lock)
+		lasts bool
+	}{
+		"no option":      {lasts: true},
+		"Lease(0)":       {opts: []AcquireOption{Lease(0)}, lasts: true},
+		"a lease":        {opts: []AcquireOption{Lease(30 * time.Second)}},
+		"Keep":           {then: func(_ *Client, l *Lock) { _ = l.Keep(bg, time.Minute) }},
+		"a refused Keep": {then: func(_ *Client, l *Lock) { _ = l.Keep(bg, -1) }, lasts: true},
+		"Keep by token":  {then: func(c *Client, l *Lock) { _, _, _ = c.Keep(bg, "k", l.Token(), time.Minute) }},
+		"Renew":          {then: func(_ *Client, l *Lock) { l.Renew(ended) }},
+		"Renewed, Keep":  {opts: []AcquireOption{Renewed()}, then: func(_ *Client, l *Lock) { _ = l.Keep(bg, time.Minute) }, lasts: true},
+	} {
+		for call, acquire := range handles {
+			t.Run(name+"/"+call, func(t *testing.T) {
+				virtual(t, func(w *world) {
+					w.server("n0:5625", obliging)
+					c := w.client("n0:5625")
+					l, err := acquire(c, test.opts...)
+					check(t, err)
+					if test.then != nil {
+						test.then(c, l)
+					}
+					time.Sleep(5 * time.Minute)
+					cause := context.Cause(l.Context())
+					if (cause == nil) != test.lasts {
+						t.Errorf("the cause is %v", cause)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestOnlyAForgottenLockLosesItsDefaultRenewal(t *testing.T) {
+	for call, acquire := range handles {
+		t.Run(call, func(t *testing.T) {
+			virtual(t, func(w *world) {
+				w.server("n0:5625", obliging)
+				var log warnings
+				c := w.client("n0:5625", log.option())
+				l, err := acquire(c)
+				check(t, err)
+				held := l.Context()
+				explicit := w.must(c, "explicit", Renewed()).Context()
+				passWithCollections()
+				check(t, held.Err())
+				runtime.KeepAlive(l)
+
+				passWithCollections()
+				if held.Err() == nil {
+					t.Error("the forgotten lock is still held")
+				}
+				check(t, explicit.Err())
+				log.want(t, 1, "was never released")
+			})
+		})
+	}
+}
+
+func TestKeepDuringADefaultRenewalGetsItsWholeLease(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", func(c *sconn, r request4) {
+			time.Sleep(100 * time.Millisecond)
+			obliging(c, r)
+		})
+		l := w.must(w.client("n0:5625"), "k")
+		time.Sleep(9950 * time.Millisecond)
+		check(t, l.Keep(bg, time.Hour))
+		left := time.Until(l.Expires())
+		if left < 59*time.Minute {
+			t.Errorf("%v are left", left)
+		}
+	})
+}
