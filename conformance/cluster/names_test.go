@@ -287,7 +287,7 @@ func (s scene) names() names {
 	command("history")
 	command("holder", "door")
 	token := command("acquire", "script").Token.String()
-	command("keep", "script", "--token", token)
+	command("keep", "script", "--token", token, "--lease", "30s")
 	command("release", "script", "--token", token)
 	command("break", "script", "--yes", "--token", command("acquire", "script").Token.String())
 	token = command("acquire", "script").Token.String()
@@ -431,7 +431,7 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 				{121, "stile acquire door --wait 2s"},
 				{122, "stile acquire door --retry-for 10ms --addrs " + closed.Listen},
 				{123, "stile release door --token 1"},
-				{123, "stile keep door --token 1"},
+				{123, "stile keep door --token 1 --lease 30s"},
 				{124, "stile lock free --max-hold 100ms -- sleep 60"},
 				{125, "stile lock free --no-such-flag"},
 				{126, "stile lock free -- " + s.secret},

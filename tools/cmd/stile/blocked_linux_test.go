@@ -132,7 +132,7 @@ func TestGrantsWithBlockedOrBrokenStderr(t *testing.T) {
 			}
 			acquired.json(t, &grant)
 			verbose("release", "k", "--token", grant.Token).want(t, 0)
-			verbose("keep", "k", "--token", grant.Token).want(t, 123)
+			verbose("keep", "k", "--lease", "30s", "--token", grant.Token).want(t, 123)
 		})
 	}
 }

@@ -74,10 +74,10 @@ func jobTable() map[string]row {
 // The command exits, and leaves processes behind.
 func leftoverRows() map[string]row {
 	return map[string]row{
-		"leftover/ended":  {job: "sh work leftover & sh await leftover", gone: "leftover"},
-		"leftover/killed": {flags: "--grace 1s", job: "sh deaf leftover & sh await leftover", gone: "leftover"},
+		"leftover/ended":  {job: "sh work leftover & sh await leftover", gone: "leftover", status: cutOff},
+		"leftover/killed": {flags: "--grace 1s", job: "sh deaf leftover & sh await leftover", gone: "leftover", status: cutOff},
 		"leftover/in-another-group": {
-			command: "bash job", job: "set -m; sh work leftover & sh await leftover", gone: "leftover",
+			command: "bash job", job: "set -m; sh work leftover & sh await leftover", gone: "leftover", status: cutOff,
 		},
 		"leftover/awaited": {
 			flags: "--leftover wait", job: "sleep 0.5 & echo $! >leftover.pid",
@@ -105,7 +105,7 @@ func leftoverRows() map[string]row {
 		"leftover/beside-an-inherited-child": {
 			job: "(env -i sh work orphan &); read -r line", where: onATerminal,
 			shell: "sh", caller: "(sh await orphan; sh work other &) &\nexec %s",
-			how: steps{press("\n")}, gone: "orphan", stay: "other",
+			how: steps{press("\n")}, gone: "orphan", stay: "other", status: cutOff,
 		},
 	}
 }
@@ -121,11 +121,11 @@ func readerRows() map[string]row {
 		},
 		"reader/idle-beside-a-leftover": {
 			flags: "--grace 300ms", command: "bash job", job: writesToAReader + "sh deaf leftover </dev/null & sh await leftover",
-			gone: "leftover", stay: "reader daemon", says: []string{isLeft},
+			gone: "leftover", stay: "reader daemon", says: []string{isLeft}, status: cutOff,
 		},
 		"reader/idle-beside-a-closed-input": {
 			flags: "--grace 300ms", command: "bash job", job: writesToAReader + "sh deaf leftover <&- & sh await leftover",
-			gone: "leftover", stay: "reader daemon", says: []string{isLeft},
+			gone: "leftover", stay: "reader daemon", says: []string{isLeft}, status: cutOff,
 		},
 		// The reader of a job that has not succeeded may be the work itself.
 		"reader/of-a-failed-job": {
@@ -154,7 +154,7 @@ func readerRows() map[string]row {
 		},
 		// Every leftover inherits the input of stile, which makes no reader of it.
 		"reader/not-by-an-inherited-pipe": {
-			flags: "--grace 10m", command: "bash job", job: "sleep 100 <&0 &", caller: "echo | %s", says: []string{isEnded},
+			flags: "--grace 10m", command: "bash job", job: "sleep 100 <&0 &", caller: "echo | %s", says: []string{isEnded}, status: cutOff,
 		},
 		// A leftover that has had SIGTERM gets no second one while stile waits for a reader.
 		"reader/beside-a-leftover-when-stile-is-killed": {
@@ -170,7 +170,7 @@ func readerRows() map[string]row {
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1} {
 		rows["reader/command-only/"+unix.SignalName(s)] = row{
 			flags: "--grace 300ms --signal-command-only", job: "trap 'exit 0' HUP QUIT USR1; echo | sh work reader & wait",
-			how: steps{send("stile", s)}, gone: "reader",
+			how: steps{send("stile", s)}, gone: "reader", status: cutOff,
 		}
 	}
 	rows["reader/command-only/of-a-daemon"] = row{
@@ -193,6 +193,9 @@ func readerRows() map[string]row {
 		r := row{flags: "--grace 2s", command: "bash job", job: "exec >/dev/null 2>&1; " + c.job, then: steps{has("out", "done")}, says: []string{c.warning}}
 		if c.warning == "" {
 			r.last = steps{saysNothing}
+		}
+		if c.warning == isEnded {
+			r.status = cutOff
 		}
 		rows["reader/finishes/"+name] = r
 	}

@@ -28,23 +28,19 @@ func keepsQuietly(t *testing.T, env []string, args ...string) {
 	}
 }
 
-func TestKeepWarnsIfItsDefaultShortensTheLease(t *testing.T) {
+func TestKeepNeedsItsLease(t *testing.T) {
 	t.Parallel()
 	env := startNode(t).env()
 	token := acquired(t, env, "long", "--lease", "10m")
-	run(t, env, "keep", "long", "--token", token).want(t, 0, "default of 30s", "--lease")
+	run(t, env, "keep", "long", "--token", token).want(t, 125, "--lease")
 	var holder struct {
 		Lease float64 `json:"lease_s"`
 	}
 	run(t, env, "holder", "long", "--json").json(t, &holder)
-	if holder.Lease > 30 {
-		t.Errorf("the lease has %v s left, want the default", holder.Lease)
+	if holder.Lease < 300 {
+		t.Errorf("the lease has %v s left, want most of its ten minutes", holder.Lease)
 	}
-	keepsQuietly(t, env, "long", "--token", token)
-
-	keepsQuietly(t, env, "chosen", "-l", "30s", "--token", acquired(t, env, "chosen", "--lease", "10m"))
-	acquired(t, env, "shared", "--shared", "--lease", "10m")
-	keepsQuietly(t, env, "shared", "--token", acquired(t, env, "shared", "--shared"))
+	keepsQuietly(t, env, "long", "-l", "30s", "--token", token)
 }
 
 // withoutValues returns the address of a relay that takes the profile value out of the node's hello (SPEC.md 10.1).
@@ -75,10 +71,10 @@ func TestKeepWorksWhereItMayNotAskForTheHolder(t *testing.T) {
 	t.Run("at a limit of connections", func(t *testing.T) {
 		env := startNode(t, "--max-connections", "2").env()
 		// The job's own stile has both connections.
-		run(t, env, "lock", "k", "--", stile, "keep", "k", "--json").want(t, 0, "lease_s")
+		run(t, env, "lock", "k", "--", stile, "keep", "k", "--lease", "30s", "--json").want(t, 0, "lease_s")
 	})
 	t.Run("on a server without values", func(t *testing.T) {
 		env := []string{"STILE_ADDRS=" + withoutValues(t, startNode(t).addr)}
-		keepsQuietly(t, env, "k", "--token", acquired(t, env, "k", "--lease", "10m"))
+		keepsQuietly(t, env, "k", "--lease", "10m", "--token", acquired(t, env, "k", "--lease", "10m"))
 	})
 }

@@ -76,13 +76,13 @@ func TestScripts(t *testing.T) {
 	if kept.Token != g.Token || kept.Lease < 50 {
 		t.Errorf("%+v", kept)
 	}
-	run(t, n.env(), "keep", "k", "--token", "7").want(t, 123, "not held")
+	run(t, n.env(), "keep", "k", "--lease", "30s", "--token", "7").want(t, 123, "not held")
 	run(t, n.env(), "release", "k", "--token", "7").want(t, 123, "not held under this token")
 	run(t, n.env(), "release", "k").want(t, 125, "--token")
 	run(t, n.env(), "release", "k", "--token", "007").want(t, 123, "not held")
 	for _, none := range []string{"0", "0x10", "1_0", "1.5", "-1", "", "18446744073709551616"} {
 		run(t, n.env(), "release", "k", "--token="+none).want(t, 125, "not a token", none)
-		run(t, append(n.env(), "STILE_TOKEN="+none), "keep", "k").want(t, 125, "oken")
+		run(t, append(n.env(), "STILE_TOKEN="+none), "keep", "k", "--lease", "30s").want(t, 125, "oken")
 	}
 	r := run(t, append(n.env(), "STILE_TOKEN="+token), "release", "k", "--json")
 	r.want(t, 0, `"token": `+token)
@@ -91,7 +91,7 @@ func TestScripts(t *testing.T) {
 	if strings.Contains(again.stderr, "may have happened") {
 		t.Errorf("the only try did nothing, whatever: %s", again.stderr)
 	}
-	run(t, n.env(), "keep", "k", "--token", token).want(t, 123, "not held under this token")
+	run(t, n.env(), "keep", "k", "--lease", "30s", "--token", token).want(t, 123, "not held under this token")
 
 	// If the token can't be printed, the lock is released.
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

@@ -38,15 +38,15 @@ func TestAGivenRetryForCountsInEveryCommand(t *testing.T) {
 	n := startNode(t)
 	n.kill()
 	patient := map[*process]int{}
-	for command, status := range map[string]int{"acquire a --no-wait": 0, "holder b": 123, "keep b --token 7": 123, "release b --token 7": 123} {
+	for command, status := range map[string]int{"acquire a --no-wait": 0, "holder b": 123, "keep b --lease 30s --token 7": 123, "release b --token 7": 123} {
 		patient[begin(t, n.env(), append(strings.Fields(command), "--retry-for", "1m")...)] = status
 	}
 	impatient := map[*process]string{}
 	for command, says := range map[string]string{
-		"release b --token 7":                "within 5 seconds",
-		"release b --token 7 --retry-for 1s": "within 5 seconds",
-		"release b --token 7 --retry-for 6s": "within --retry-for 6s",
-		"keep b --token 7 --retry-for 6s":    "within --retry-for 6s",
+		"release b --token 7":                         "within 5 seconds",
+		"release b --token 7 --retry-for 1s":          "within 5 seconds",
+		"release b --token 7 --retry-for 6s":          "within --retry-for 6s",
+		"keep b --lease 30s --token 7 --retry-for 6s": "within --retry-for 6s",
 	} {
 		impatient[begin(t, n.env(), strings.Fields(command)...)] = says
 	}

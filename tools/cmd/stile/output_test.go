@@ -44,7 +44,7 @@ func TestOutputThatFails(t *testing.T) {
 	for _, args := range [][]string{
 		{"--help"}, {"--version"}, {"lock", "--help"}, {"man"}, {"completion", "bash"},
 		{"status"}, {"status", "--json"}, {"keys"}, {"keys", "--json"}, {"keys", "none/"}, {"break", "broken", "--token", broken, "--yes"},
-		{"acquire", "k"}, {"acquire", "k", "--json"}, {"keep", "kept", "--token", kept, "--json"}, {"release", "released", "--token", released, "--json"},
+		{"acquire", "k"}, {"acquire", "k", "--json"}, {"keep", "kept", "--lease", "30s", "--token", kept, "--json"}, {"release", "released", "--token", released, "--json"},
 		{"bench", "--duration", "50ms", "--warmup", "0s", "-c", "1"},
 	} {
 		status, said := to(t, full, env, args...)
@@ -119,6 +119,9 @@ func TestJSONKeepsKeysApart(t *testing.T) {
 			args := []string{command, key, "--json"}
 			if command != "acquire" && command != "holder" {
 				args = append(args, "--token", token)
+			}
+			if command == "keep" {
+				args = append(args, "--lease", "30s")
 			}
 			if command == "break" {
 				args = append(args, "--yes", "--admin-secret-file", file)

@@ -71,6 +71,7 @@ const (
 const (
 	anyStatus = -1
 	killed    = 1000 + int(syscall.SIGKILL) // under cron
+	cutOff    = 125                         // stile has ended a leftover of a successful command
 )
 
 // sceneFiles are the scripts that a row can run with sh. A process gets its NAME from the file NAME.pid.

@@ -270,13 +270,13 @@ type named struct {
 
 type keepCommand struct {
 	named
-	leasing
-	JSON bool `help:"Print key, token and the end of the lease as JSON."`
+	Lease time.Duration `short:"l" required:"" placeholder:"DURATION" help:"The new lease, like 10m. It replaces the old lease."`
+	JSON  bool          `help:"Print key, token and the end of the lease as JSON."`
 }
 
 // Help is shown by --help, and in the man page.
 func (*keepCommand) Help() string {
-	return `The new lease starts now, and replaces whatever was left of the old lease. Without --lease, stile warns if it sees that the default has shortened the lease. An expired lease can't be renewed: the exit status is 123.`
+	return `The new lease starts now, and replaces whatever was left of the old lease. An expired lease can't be renewed: the exit status is 123.`
 }
 
 func (k *keepCommand) Run(a *app) error {
@@ -288,14 +288,12 @@ func (k *keepCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	warnIfShortened := k.lookAtLease(a, c)
 	lock := &leaseByToken{client: c, key: k.Key, token: k.Token}
 	err = a.deliver(func(ctx context.Context) error { return lock.Keep(ctx, k.Lease) })
 	if err != nil {
 		return err
 	}
 	a.warnIfCut(lock, k.Lease)
-	warnIfShortened()
 	if k.JSON {
 		_, err = printGrant(func() error { return a.json(grantOf(k.Key, k.Token, lock.Expires())) }, lock.Expires(), nil)
 	}

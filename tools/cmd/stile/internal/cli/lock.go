@@ -28,7 +28,7 @@ type running struct {
 	leasing
 	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
 	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
-	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock (${default})."`
+	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock. Without this flag, stile ends them, and exits with 125 if the command has succeeded."`
 
 	SignalCommandOnly bool `help:"While the command runs, send signals to it alone and not to its child processes, as servers such as Celery and gunicorn expect. SIGKILL still goes to all processes."`
 }
@@ -79,7 +79,7 @@ With --also, stile acquires several keys in sorted order, as all clients do, so 
 
 If five machines run stile lock, the command runs five times, one after the other. To run it on one machine only, see stile once and stile lead.
 
-Exit status: the command's, or 128+N if signal N ended it; 130 after Ctrl+C, 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
+Exit status: the command's, or 128+N if signal N ended it; 130 after Ctrl+C, 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, or has ended a leftover process, 126 the command can't be started, 127 it was not found.`
 }
 
 func (k *lockCommand) check(a *app) (command job.Command, err error) {
@@ -287,7 +287,16 @@ func (k *lockCommand) Run(a *app) error {
 	if out.Status != 0 || out.Interrupted {
 		return endedAs(out)
 	}
-	return nil
+	return a.checkLeftovers(out)
+}
+
+// checkLeftovers fails a successful command whose background work was cut off, unless the user has chosen that.
+func (a *app) checkLeftovers(out job.Outcome) error {
+	if !out.EndedProcesses || a.given["leftover"] > 0 {
+		return nil
+	}
+	return failed(ExitFailure, "the command has succeeded, but stile had to end a process that it left behind, whose work may be incomplete: "+
+		"give --leftover wait to hold the lock until such processes exit, --leftover leave to let them run without it, or --leftover end to accept their end")
 }
 
 // endedAs is the error that makes stile end as its command did, or by Ctrl+C.

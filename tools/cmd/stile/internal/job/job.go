@@ -71,6 +71,8 @@ type Outcome struct {
 	// LeftProcesses means that the command has exited before a process of its own, which Run
 	// has then ended or left running. Daemons count too.
 	LeftProcesses bool
+	// EndedProcesses means that Run has ended such a process, although nobody had told the job to stop.
+	EndedProcesses bool
 
 	// Interrupted means that the command got Ctrl+C, whatever it made of that.
 	Interrupted bool

@@ -105,6 +105,7 @@ func (r *run) settle() bool {
 
 func (r *run) reportLeftovers() {
 	r.out.LeftProcesses = true
+	r.out.EndedProcesses = r.out.EndedProcesses || !r.askedToStop
 	r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
 }
 
