@@ -66,11 +66,13 @@ impl Environment {
             let advice = "put the secret in a file, and name that in STILE_SECRET_FILE";
             return Err(invalid("STILE_SECRET", format!("there is no such setting: {advice}")));
         }
-        if self.0.get("STILE_ADDRS").is_some_and(|value| !is_blank(value)) {
-            return self.text("STILE_ADDRS").map(Option::unwrap_or_default);
+        if let Some(addresses) = self.text("STILE_ADDRS")? {
+            return Ok(addresses);
         }
-        match ["STILE_ADDR", "STILE_ADDRESS"].into_iter().find(|name| self.0.contains_key(*name)) {
-            Some(name) => Err(invalid(name, "there is no such setting: set STILE_ADDRS")),
+        // A node at the default address may grant a key that the cluster has given to another machine.
+        let problem = "there is no such setting, and STILE_ADDRS is not set: set STILE_ADDRS";
+        match self.0.keys().find(|name| misspelt::is_meant_as_addresses(name)) {
+            Some(name) => Err(invalid(&name.escape_debug().to_string(), problem)),
             None => Ok("127.0.0.1"),
         }
     }

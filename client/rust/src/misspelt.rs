@@ -27,6 +27,11 @@ pub(crate) fn meant_by(name: &str) -> Option<&'static str> {
     (has_suffix || distance(&name, nearest) <= MAX_DISTANCE).then_some(nearest)
 }
 
+/// Whether `name` is an error while `STILE_ADDRS` is not set.
+pub(crate) fn is_meant_as_addresses(name: &str) -> bool {
+    name.to_ascii_uppercase().starts_with("STILE_ADDR") || meant_by(name) == Some("STILE_ADDRS")
+}
+
 /// Counts the characters to insert, delete or replace. `known` is ASCII.
 fn distance(name: &str, known: &str) -> usize {
     let mut row: Vec<usize> = (0..=known.len()).collect();

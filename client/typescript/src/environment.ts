@@ -27,14 +27,7 @@ export function readEnvironment(env: Variables, given: ConnectOptions): Environm
 	if (env.STILE_SECRET !== undefined) {
 		throw new TypeError("STILE_SECRET is not a setting: write the secret to a file, and put its path in STILE_SECRET_FILE");
 	}
-	const listed = env.STILE_ADDRS?.trim();
-	for (const name of ["STILE_ADDR", "STILE_ADDRESS"]) {
-		if (!listed && env[name] !== undefined) {
-			throw new TypeError(`${name} is not a setting: put the servers in STILE_ADDRS`);
-		}
-	}
-	const addresses = listed || "127.0.0.1:5625";
-	read({ STILE_ADDRS: addresses }, "STILE_ADDRS", parseAddresses);
+	const addresses = readAddresses(env);
 	const options = {
 		...given,
 		secret: given.secret ?? read(env, "STILE_SECRET_FILE", (path) => checkSecretFile(pathToFileURL(path))),
@@ -43,6 +36,16 @@ export function readEnvironment(env: Variables, given: ConnectOptions): Environm
 		plaintext: given.plaintext ?? read(env, "STILE_PLAINTEXT", parseBoolean),
 	};
 	return { addresses, options, readTls: given.tls === undefined ? tlsOf({ ...env }) : undefined };
+}
+
+/** A mistake must not lead to the default address, where a node may grant a key that the cluster has given to another machine. */
+function readAddresses(env: Variables): string {
+	const misspelt = Object.keys(env).find((name) => isMeantAsAddresses(env, name));
+	if (misspelt !== undefined) {
+		throw new TypeError(`${misspelt} is not a setting, and STILE_ADDRS is not set: put the servers in STILE_ADDRS`);
+	}
+	read(env, "STILE_ADDRS", parseAddresses);
+	return env.STILE_ADDRS?.trim() ?? "127.0.0.1:5625";
 }
 
 /** An empty variable is an error: without STILE_TLS_CA, for one, TLS would be off. */
@@ -143,10 +146,18 @@ const OF_THE_SERVER = "STILE_TLS_CRL";
 const MAX_LENGTH = 64;
 const MAX_DISTANCE = 2;
 
-/** Returns a warning for each name that looks misspelt. */
-export function misspeltWarnings(names: readonly string[]): string[] {
-	return names.flatMap((name) => {
-		const meant = meantVariable(name);
+/** Whether the variable stands in the place of a STILE_ADDRS that is not set. */
+function isMeantAsAddresses(env: Variables, name: string): boolean {
+	if (env.STILE_ADDRS !== undefined || !name.startsWith("STILE_")) {
+		return false;
+	}
+	return name.toUpperCase().startsWith("STILE_ADDR") || meantVariable(name) === "STILE_ADDRS";
+}
+
+/** Returns a warning for each name that looks misspelt, unless that name is an error. */
+export function misspeltWarnings(env: Variables): string[] {
+	return Object.keys(env).flatMap((name) => {
+		const meant = isMeantAsAddresses(env, name) ? undefined : meantVariable(name);
 		return meant ? [`the environment variable ${name} is not a setting, and is ignored: did you mean ${meant}?`] : [];
 	});
 }

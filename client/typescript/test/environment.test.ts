@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { meantVariable, parseDuration, readEnvironment } from "../src/environment.js";
+import { meantVariable, misspeltWarnings, parseDuration, readEnvironment } from "../src/environment.js";
 import { type ConnectOptions, connectFromEnv } from "../src/index.js";
 import { Address, parseAddresses } from "../src/machine/address.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
@@ -36,7 +36,7 @@ test("a host without a port means 5625, but not in a redirect", () => {
 });
 
 test("variables become options, and options win", () => {
-	const plain = readEnvironment({ STILE_ADDRS: "", STILE_TLS: "false", STILE_SHOP: "other" }, {});
+	const plain = readEnvironment({ STILE_TLS: "false", STILE_SHOP: "other" }, {});
 	assert.deepEqual([plain.addresses, plain.readTls], ["127.0.0.1:5625", undefined]);
 	const env = { STILE_ADDRS: "a,b", STILE_ADDR: "c", STILE_NAME: "büro", STILE_RETRY_FOR: "1m30s", STILE_TLS: "1" };
 	const { addresses, options, readTls } = readEnvironment(env, { name: undefined });
@@ -54,8 +54,9 @@ test("an error names the variable, and no secret", () => {
 	const secret = file("bad-secret", "open sesame\n");
 	const cases: [Record<string, string>, RegExp][] = [
 		[{ STILE_SECRET: "sesame" }, /^STILE_SECRET .*STILE_SECRET_FILE/],
-		[{ STILE_ADDR: "a" }, /^STILE_ADDR .*STILE_ADDRS/],
-		[{ STILE_ADDRESS: "a", STILE_ADDRS: "" }, /^STILE_ADDRESS .*STILE_ADDRS/],
+		[{ STILE_ADDRS: "" }, /^STILE_ADDRS is empty/],
+		[{ STILE_ADDRESS: "a", STILE_ADDRS: " " }, /^STILE_ADDRS is empty/],
+		[{ STILE_ADRS: "sesame" }, /^STILE_ADRS .*STILE_ADDRS/],
 		[{ STILE_ADDRS: "a:b" }, /^STILE_ADDRS: "a:b"/],
 		[{ STILE_PLAINTEXT: "maybe" }, /^STILE_PLAINTEXT: /],
 		[{ STILE_NAME: "a b" }, /^STILE_NAME: /],
@@ -142,6 +143,21 @@ test("misspelt variables are recognized as the vectors say", () => {
 		assert.equal(meantVariable(name) ?? null, means, name);
 	}
 	assert.equal(meantVariable("STILE_TLS_CA"), undefined);
+});
+
+test("a misspelt STILE_ADDRS is an error in place of the warning, unless the right variable is set too", () => {
+	for (const { name, means, refused } of vectors<{ name: string; means: string | null; refused?: true }>("variables")) {
+		const alone = { [name]: "" };
+		if (refused) {
+			assert.throws(() => readEnvironment(alone, {}), new RegExp(`^TypeError: ${name} .*STILE_ADDRS`));
+		} else {
+			assert.equal(readEnvironment(alone, {}).addresses, "127.0.0.1:5625", name);
+		}
+		assert.equal(misspeltWarnings(alone).length, means && !refused ? 1 : 0, name);
+		const both = { ...alone, STILE_ADDRS: "lock1" };
+		assert.equal(readEnvironment(both, {}).addresses, "lock1", name);
+		assert.equal(misspeltWarnings(both).length, means ? 1 : 0, name);
+	}
 });
 
 test("a misspelt variable gets a warning without its value, also before a refusal", (t) => {

@@ -51,8 +51,10 @@ fn random_text_is_refused_or_survives_a_round_trip() {
 async fn wrong_variable_is_named_and_a_secret_is_not() {
     for (name, value, advice) in [
         ("STILE_SECRET", "sesame", "STILE_SECRET_FILE"),
-        ("STILE_ADDR", "lock1", "STILE_ADDRS"),
-        ("STILE_ADDRESS", "lock1", "STILE_ADDRS"),
+        ("STILE_ADRS", "sesame", "STILE_ADDRS"),
+        ("STILE_ADDRESS", "", "STILE_ADDRS"),
+        ("STILE_ADDRS", "", "empty"),
+        ("STILE_ADDRS", " ", "empty"),
         ("STILE_ADDRS", "lock1:x", "host:port"),
         ("STILE_SECRET_FILE", "sesame", "path of a readable file"),
         ("STILE_SECRET_FILE", " ", "empty"),

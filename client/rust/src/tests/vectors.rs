@@ -224,12 +224,19 @@ fn values() {
 async fn variables() {
     for vector in vectors("variables") {
         let name = vector["name"].as_str().unwrap();
-        // The wrong name of the client ends `connect` before it dials.
-        let variables = [(name.into(), "sesame".into()), ("STILE_NAME".into(), "a b".into())];
-        warnings();
-        crate::Builder::from_variables(variables).connect().await.unwrap_err();
         let warning = |meant| format!("{name} is no setting and is ignored: did you mean {meant}?");
-        assert_eq!(warnings(), Vec::from_iter(vector["means"].as_str().map(warning)));
+        for addresses in [None, Some(("STILE_ADDRS".into(), "127.0.0.1".into()))] {
+            let is_refused = vector["refused"] == true && addresses.is_none();
+            // The wrong name of the client ends `connect` before it dials.
+            let variables = [(name.into(), "sesame".into()), ("STILE_NAME".into(), "a b".into())];
+            let builder = crate::Builder::from_variables(variables.into_iter().chain(addresses));
+            warnings();
+            let error = builder.connect().await.unwrap_err().to_string();
+            let blamed = if is_refused { name } else { "STILE_NAME" };
+            assert!(error.starts_with(&format!("{blamed}: ")), "{name}: {error}");
+            let meant = vector["means"].as_str().filter(|_| !is_refused);
+            assert_eq!(warnings(), Vec::from_iter(meant.map(warning)));
+        }
     }
 }
 
