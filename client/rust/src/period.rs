@@ -9,10 +9,14 @@ use crate::Result;
 use crate::acquire::validate_duration;
 
 /// Covers the differences between the clocks and the start times of machines.
-pub(crate) const SKEW: Duration = Duration::from_secs(5);
+const SKEW: Duration = Duration::from_secs(5);
 
 /// The most time that the period of a duration may begin before the grant of its key.
 const MAX_GRANT_DELAY: Duration = Duration::from_secs(1);
+
+/// The most that daylight saving time adds to a day.
+#[cfg(feature = "calendar")]
+const CHANGE_OF_CLOCKS: Duration = Duration::from_hours(2);
 
 /// How often a job runs.
 ///
@@ -92,6 +96,18 @@ impl Period {
             #[cfg(feature = "calendar")]
             Kind::Calendar(..) | Kind::Clock(..) => None,
         }
+    }
+
+    /// Returns the longest time from `at` to `until` in a record of this period, in any time zone.
+    pub(crate) fn longest_record(&self) -> Duration {
+        let length = match self.0 {
+            Kind::Duration(duration) => duration,
+            #[cfg(feature = "calendar")]
+            Kind::Calendar(days, _) => Duration::from_hours(24) * days + CHANGE_OF_CLOCKS,
+            #[cfg(feature = "calendar")]
+            Kind::Clock(minutes, _) => Duration::from_mins(minutes.into()),
+        };
+        length + SKEW
     }
 
     pub(crate) fn span(&self, now: SystemTime, wait: Option<Duration>) -> Result<Span> {

@@ -5,14 +5,13 @@ import { checkResult } from "./lazy.js";
 import { COUNTED } from "./machine/grant.js";
 import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
-import { CLOCKS_DIFFER_BY, type Every, type Period, periodAt } from "./period.js";
+import { type Every, longestRecord, type Period, periodAt } from "./period.js";
 
 const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
 const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
 const FAR_OFF = 30_000; // a record's clock that differs by more is reported
 const NOT_RECORDED = "the job ran, but that is not recorded";
-const LONGER_PERIOD = "the job is skipped by the record of a longer period";
 
 /** What `runOnce` found. */
 export type OnceResult =
@@ -141,20 +140,14 @@ export class Job<L extends JobLock> {
 		);
 	}
 
-	/**
-	 * Warns of a record that outlasts any that this call's period could have given. Its writer has fixed the period before `at`, and
-	 * both times come from the writer's clock, so a record of the same period never warns.
-	 */
+	/** Refuses a record that this call's period can't explain. Both times come from the writer's clock, so no other clock counts. */
 	private checkPeriod({ at, until }: { at: Date; until: Date }, token: bigint): void {
-		// The period of a much later year could end beyond the range of Date.
-		const isWellFormed = at.getUTCFullYear() <= 9999;
-		const isLonger = isWellFormed && until.getTime() > periodAt(this.every, at.getTime() + CLOCKS_DIFFER_BY).until;
-		if (!isLonger) {
+		if (until.getTime() - at.getTime() <= longestRecord(this.every)) {
 			return;
 		}
 		const command = `stile release --token ${token} -- '${this.key.replaceAll("'", "'\\''")}'`;
-		const what = `${LONGER_PERIOD}, or of another time zone, until ${until.toISOString()}`;
-		this.host.warn(`once "${this.key}": ${what}. To end that record, run: ${command}`, `once: ${LONGER_PERIOD}`);
+		const what = `the job can't run, because the key has the record of a longer period, until ${until.toISOString()}`;
+		throw new RangeError(`once "${this.key}": ${what}. To end that record, run: ${command}`);
 	}
 
 	/** Takes a held key for a job that is done, or under way. */

@@ -5,7 +5,8 @@ import { checkOptions, toMs } from "./options.js";
 export const PERIOD_OPTIONS = ["every", "zone"];
 const MINUTE = 60_000;
 const DAY = 86_400_000;
-export const CLOCKS_DIFFER_BY = 5000;
+const CHANGE_OF_CLOCKS = 120 * MINUTE; // the most that daylight saving time adds to a day
+const CLOCKS_DIFFER_BY = 5000;
 const MOST_DAYS = { day: 1, week: 7, month: 31 };
 
 /** A period that ends at midnight. A week begins on Monday. */
@@ -51,6 +52,17 @@ export function periodAt(period: Every, now: number): Period {
 	const horizon = now + CLOCKS_DIFFER_BY;
 	const until = horizon - (timeOfDay(horizon, zone) % length) + length;
 	return { until, horizon, leaseMs: Math.min(until - now, length) };
+}
+
+/** Returns the longest time from `at` to `until` in a record of this period, in any time zone. */
+export function longestRecord(period: Every): number {
+	if (typeof period !== "object") {
+		return toMs(period, "periodMs") + CLOCKS_DIFFER_BY;
+	}
+	if (Object.hasOwn(MOST_DAYS, period.every)) {
+		return MOST_DAYS[(period as CalendarPeriod).every] * DAY + CHANGE_OF_CLOCKS + CLOCKS_DIFFER_BY;
+	}
+	return parseMinutes(period.every) * MINUTE + CLOCKS_DIFFER_BY;
 }
 
 const FOR_A_SCHEDULE =

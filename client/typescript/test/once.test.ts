@@ -372,29 +372,34 @@ test("a key that is granted shortly before the end of a period is for the next p
 	assert.equal(recordedUntil(faulty), 120_000);
 });
 
-/** Returns the warnings of a call at the time `at`, which finds a record with these times. */
-async function warningsOfSkip(every: Every, at: number, until: number, key = "job"): Promise<string[]> {
-	const faulty = new Faulty(() => 0);
+/** Returns the outcome or the error of a call at the time `at`, which finds a record with these times. */
+async function endingAtRecord(every: Every, at: number, until: number, key = "job"): Promise<string> {
 	const value = `once until=${new Date(until).toISOString()} at=${new Date(at).toISOString()} by=a`;
-	const host = { ...faulty.host("b", 0), wall: () => at, holder: async () => ({ token: 7n, value, expiresInMs: until - at }) };
-	assert.equal((await new Job(host, key, every, () => assert.fail("it ran"), {}).run()).outcome, "skipped");
-	return faulty.warnings;
+	const holder = async () => ({ token: 7n, value, expiresInMs: until - at });
+	const host = { ...new Faulty(() => 0).host("b", 0), wall: () => at, warn: assert.fail, holder };
+	return await new Job(host, key, every, () => assert.fail("it ran"), {}).run().then(({ outcome }) => outcome, String);
 }
 
-test("a record of a longer period skips the job, with a warning that names the command to end it", async () => {
-	const [at, midnight] = [START + 10_000, START + 86_400_000];
-	for (const every of [60_000, { every: "minute" }, { every: "day", zone: "Asia/Tokyo" }] as const) {
-		assert.deepEqual(await warningsOfSkip(every, at, midnight, "-o'neil's"), [
-			`once "-o'neil's": the job is skipped by the record of a longer period, or of another time zone, until ` +
-				String.raw`2026-01-02T00:00:00.000Z. To end that record, run: stile release --token 7 -- '-o'\''neil'\''s'`,
-		]);
-	}
-	assert.equal((await warningsOfSkip(60_000, at, at + 65_001)).length, 1);
-	assert.deepEqual(await warningsOfSkip(60_000, at, at + 65_000), []);
-	assert.deepEqual(await warningsOfSkip({ every: "month" }, 8.64e15 - 6000, 8.64e15), []);
+test("the record of a longer period is an error that names the command to end it", async () => {
+	assert.equal(
+		await endingAtRecord({ every: "minute" }, START + 10_000, START + 86_400_000, "-o'neil's"),
+		`RangeError: once "-o'neil's": the job can't run, because the key has the record of a longer period, until ` +
+			String.raw`2026-01-02T00:00:00.000Z. To end that record, run: stile release --token 7 -- '-o'\''neil'\''s'`,
+	);
 });
 
-test("a record of the same period gives no warning, also when the clocks change", async () => {
+test("a record is that of a longer period as the vectors say, in any time zone", async () => {
+	type Vector = { every?: "day"; minutes: number; duration_ms?: number; at: string; until: string; longer: boolean };
+	for (const vector of vectors<Vector>("records")) {
+		for (const zone of ["UTC", "Asia/Kolkata", "America/Los_Angeles"]) {
+			const every: Every = vector.duration_ms ?? { every: vector.every ?? `${vector.minutes}minutes`, zone };
+			const ending = await endingAtRecord(every, Date.parse(vector.at), Date.parse(vector.until));
+			assert.match(ending, vector.longer ? /^RangeError: .*longer period/ : /^skipped$/, JSON.stringify(vector));
+		}
+	}
+});
+
+test("a record of the same period skips the job, also when the clocks change", async () => {
 	const roll = dice(3);
 	const zone = "Europe/Madrid";
 	const midnights = ["2026-03-28T23:00Z", "2026-10-24T22:00Z"].map(Date.parse); // of days with 23 and 25 hours
@@ -403,7 +408,7 @@ test("a record of the same period gives no warning, also when the clocks change"
 		for (const granted of midnights.flatMap((midnight) => [-5000, -1, 0, roll(86_400) * 1000].map((ms) => midnight + ms))) {
 			const { until } = periodAt(every, granted);
 			for (const at of [granted, until - 6000].filter((at) => at >= granted && at < until - 5000)) {
-				assert.deepEqual(await warningsOfSkip(every, at, until), [], `${JSON.stringify(every)} at ${at}`);
+				assert.equal(await endingAtRecord(every, at, until), "skipped", `${JSON.stringify(every)} at ${at}`);
 			}
 		}
 	}

@@ -82,7 +82,7 @@ async fn each_period_has_one_success_under_faults() {
                 let work = async |lock: &Lock| {
                     nothing(lock).await.map(|()| successes.set(successes.get() + 1))
                 };
-                client.acquire("report").wait(ms(10_000)).run_once(ms(50_000), work).await.unwrap();
+                client.acquire("report").wait(ms(10_000)).run_once(ms(55_000), work).await.unwrap();
             }
         };
         let seeds = [(); 2].map(|()| Dice(dice.roll(1 << 30)));
@@ -231,7 +231,7 @@ async fn record_from_a_clock_that_is_far_off_is_reported_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn record_of_a_longer_period_is_reported_with_the_command_that_ends_it() {
+async fn record_of_a_longer_period_is_an_error_with_the_command_that_ends_it() {
     for (written, is_longer) in [(60_000, false), (65_000, false), (66_000, true)] {
         let (_cluster, client) = Cluster::start().await;
         let request = || client.acquire("o'clock");
@@ -243,10 +243,16 @@ async fn record_of_a_longer_period_is_reported_with_the_command_that_ends_it() {
         sleep(ms(30_000)).await;
         warnings();
         let outcome = request().run_once(ms(60_000), nothing).await;
-        assert!(matches!(outcome, Ok(Outcome::Skipped(_))), "{outcome:?}");
-        let warnings = warnings();
-        assert_eq!(warnings.len(), usize::from(is_longer), "{warnings:?}");
-        assert!(warnings.iter().all(|warning| warning.ends_with(&command)), "{warnings:?}");
+        if is_longer {
+            let error = outcome.unwrap_err();
+            let (text, until) = (error.to_string(), humantime::format_rfc3339_millis(until));
+            assert_eq!(error.kind(), ErrorKind::InvalidInput);
+            assert!(text.contains(&format!("the record of a longer period, until {until}")));
+            assert!(text.ends_with(&command), "{text}");
+        } else {
+            assert!(matches!(outcome, Ok(Outcome::Skipped(_))), "{outcome:?}");
+        }
+        assert_eq!(warnings(), [""; 0]);
     }
 }
 

@@ -269,6 +269,24 @@ fn periods() {
 
 #[cfg(feature = "calendar")]
 #[test]
+fn records() {
+    use crate::Period;
+    for vector in vectors("records") {
+        let time = |name: &str| humantime::parse_rfc3339(vector[name].as_str().unwrap()).unwrap();
+        let period = match (vector["every"].as_str(), vector["minutes"].as_u64()) {
+            (Some("day"), _) => Period::day(None),
+            (Some("week"), _) => Period::week(None),
+            (Some(_), _) => Period::month(None),
+            (None, Some(minutes)) => Period::minutes(minutes as u32, None),
+            (None, None) => ms(vector["duration_ms"].as_u64().unwrap()).into(),
+        };
+        let length = time("until").duration_since(time("at")).unwrap();
+        assert_eq!(vector["longer"], length > period.longest_record(), "{vector}");
+    }
+}
+
+#[cfg(feature = "calendar")]
+#[test]
 fn clock_periods() {
     use crate::Period;
     for vector in vectors("clock-periods") {
