@@ -11,7 +11,7 @@
 // - `lock.rs`: the guard of a lock
 // - `release.rs`: the ways in which a program ends a lock (13.12, 13.24)
 // - `scoped.rs`: `run` and `lead`
-// - `once.rs`, `period.rs`: a job that runs once per period (13.23)
+// - `once.rs`, `period.rs`, `sign_of_life.rs`: a job that runs once per period (13.23)
 // - `resume.rs`: taking over a detached lock (13.22)
 // - `holder.rs`: who holds a key (13.20)
 // - `error.rs`, `event.rs`: plain values, which the machine uses too (13.14)
@@ -45,6 +45,7 @@ mod period;
 mod release;
 mod resume;
 mod scoped;
+mod sign_of_life;
 
 #[cfg(feature = "blocking")]
 pub mod blocking;

@@ -6,6 +6,7 @@ import { COUNTED } from "./machine/grant.js";
 import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { type Every, longestRecord, type Period, periodAt } from "./period.js";
+import { SignOfLife } from "./sign-of-life.js";
 
 const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
@@ -63,6 +64,10 @@ export class Job<L extends JobLock> {
 	private readonly waitMs: number;
 	private readonly horizon: number;
 	private readonly began: number;
+	/** An extra wait moves it. */
+	private waitEnds: number;
+	/** A wait that the user has given is never extended. */
+	private readonly signOfLife: SignOfLife | undefined;
 	/** The earliest start of a duration: the call, or the end of a record that it has waited for. */
 	private notBefore: number;
 	private hasWarnedOfClock = false;
@@ -79,16 +84,18 @@ export class Job<L extends JobLock> {
 		this.waitMs = Math.min(toMs(options.waitMs ?? WAIT, "waitMs"), Math.ceil((this.period.until - now) / 2));
 		this.horizon = this.period.horizon ?? now + this.waitMs;
 		this.began = host.monotonic();
+		this.waitEnds = this.began + this.waitMs;
+		const hasOwnWait = typeof options.waitMs === "number";
+		this.signOfLife = hasOwnWait ? undefined : new SignOfLife(this.began, this.period.until - now);
 		this.notBefore = now;
 	}
 
 	async run(): Promise<OnceResult> {
 		const { host } = this;
-		const left = () => this.began + this.waitMs - host.monotonic();
 		let hasTriedLate = false;
 		// Several holders can't be told by one record.
 		while ((this.options.share ?? 1) === 1) {
-			const isLast = left() <= 0;
+			const sent = host.monotonic();
 			const holder = await host
 				.holder()
 				.catch((error) => (error instanceof UnsupportedError ? undefined : Promise.reject(error)));
@@ -103,24 +110,40 @@ export class Job<L extends JobLock> {
 				this.checkPeriod(record, holder.token);
 				return { outcome: "skipped", ...record };
 			}
+			const isOfAnother = holder !== null && !record && !host.released?.includes(holder.token);
+			if (isOfAnother) {
+				this.extendWait(holder, sent);
+			}
+			const isLast = sent >= this.waitEnds;
 			if (holder && record) {
 				await host.sleep(record.until.getTime() - host.wall());
 				await host.remove(holder.token); // an outage may have extended its lease
 				this.notBefore = Math.max(this.notBefore, record.until.getTime());
-			} else if (holder && isLast && !host.released?.includes(holder.token)) {
+			} else if (isOfAnother && isLast) {
 				return { outcome: "busy" };
-			} else if (holder && hasTriedLate) {
+			} else if (holder && isLast && hasTriedLate) {
 				// The client's own released lock never makes the key busy. An acquire follows its release (SPEC.md 13.24).
 				throw new NotGrantedError(`once "${this.key}": ${UNCONFIRMED_RELEASE}`, false, true);
 			} else {
 				hasTriedLate = isLast;
-				const lock = await this.take(Math.max(0, Math.min(left(), WAIT)), this.waitMs + host.retryForMs);
+				const left = Math.max(0, this.waitEnds - host.monotonic());
+				const lock = await this.take(Math.min(left, WAIT), this.waitEnds - this.began + host.retryForMs);
 				if (typeof lock === "object") {
 					return await this.runUnder(lock, true);
 				}
 			}
 		}
 		return await this.runWithoutRecord();
+	}
+
+	/** Adds an extra wait if the wait is over and no holder has shown a sign of life. `sent` is the time of the `W`. */
+	private extendWait(holder: { token: bigint; expiresInMs: number }, sent: number): void {
+		const now = this.host.monotonic();
+		this.signOfLife?.note(holder, sent, now);
+		const extraWait = this.signOfLife?.extraWait(now) ?? 0;
+		if (sent >= this.waitEnds && extraWait > 0) {
+			this.waitEnds = now + extraWait;
+		}
 	}
 
 	/** The server counts a record's lease on its own clock, so the lease shows whether the machines' clocks agree. */

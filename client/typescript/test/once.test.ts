@@ -13,6 +13,7 @@ import { Keep } from "../src/machine/keep.js";
 import { Query } from "../src/machine/query.js";
 import * as wire from "../src/machine/wire.js";
 import { Job, type JobHost, type JobLock } from "../src/once.js";
+import type { OnceOptions } from "../src/options.js";
 import { type Every, parseMinutes, periodAt } from "../src/period.js";
 import { LockTable } from "../src/table.js";
 import { vectors } from "./vectors.js";
@@ -412,6 +413,58 @@ test("a record of the same period skips the job, also when the clocks change", a
 			}
 		}
 	}
+});
+
+/** Returns the outcome of a call that finds the key held with this lease, and after how many seconds the call ends. */
+async function behindHolder(faulty: Faulty, leaseMs: number, options: OnceOptions = {}, period = 3_600_000): Promise<string> {
+	const { world } = faulty;
+	const called = world.now;
+	faulty.table.received({}, `A job 0 ${leaseMs / 1000}`, called);
+	const job = new Job(faulty.host("b", 0), "job", period, () => {}, options);
+	const ending = job.run().then(({ outcome }) => `${outcome} after ${Math.round((world.now - called) / 1000)} s`);
+	return await play(faulty, 100_000, ending);
+}
+
+test("without a wait of the user, a call takes over from a dead holder, within 60 s and half of the period", async () => {
+	const cases: [number, OnceOptions, number, string][] = [
+		[30_000, {}, 3_600_000, "ran after 30 s"],
+		[30_000, { waitMs: undefined }, 3_600_000, "ran after 30 s"],
+		[30_000, { waitMs: 5000 }, 3_600_000, "busy after 5 s"],
+		[30_000, { waitMs: 0 }, 3_600_000, "busy after 0 s"],
+		[600_000, {}, 3_600_000, "busy after 60 s"],
+		[30_000, {}, 24_600, "busy after 12 s"],
+		[30_000, {}, 4000, "busy after 2 s"],
+	];
+	for (const [leaseMs, options, period, expected] of cases) {
+		assert.equal(await behindHolder(new Faulty(() => 0), leaseMs, options, period), expected);
+	}
+});
+
+test("a renewal or another holder is a sign of life, and a record still skips the job", async () => {
+	const record = `once until=${new Date(START + 3_600_000).toISOString()} at=${new Date(START).toISOString()} by=a`;
+	// Other machines send these lines so long after the call. TOKEN is that of the first holder.
+	const cases: [Record<number, string>, string][] = [
+		[{ 9500: "K job TOKEN 30" }, "busy after 10 s"],
+		[{ 2000: "K job TOKEN 40" }, "busy after 5 s"],
+		[{ 6500: "A job 0 20", 7500: "R job TOKEN" }, "busy after 8 s"],
+		[{ 7500: wire.finish("job", "TOKEN", 3_590_000, record).trimEnd() }, "skipped after 8 s"],
+	];
+	for (const [lines, expected] of cases) {
+		const faulty = new Faulty(() => 0);
+		const { world, table } = faulty;
+		const ending = behindHolder(faulty, 30_000);
+		const [token = ""] = table.held.keys();
+		for (const [after, line] of Object.entries(lines)) {
+			world.later(() => table.received({}, line.replace("TOKEN", token), world.now), Number(after));
+		}
+		assert.equal(await ending, expected);
+	}
+});
+
+test("a short outage late in the extra wait is no sign of life, and no error", async () => {
+	const faulty = new Faulty(() => 0);
+	faulty.world.later(() => faulty.outage(4000), 20_000);
+	assert.equal(await behindHolder(faulty, 30_000), "ran after 34 s");
 });
 
 type Skipper = (host: JobHost<JobLock>, options: { waitMs: number; share: number }) => Promise<string>;

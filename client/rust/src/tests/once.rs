@@ -38,9 +38,60 @@ async fn only_a_record_skips_the_job() {
     let (cluster, client) = Cluster::start().await;
     let once = || client.acquire("report").run_once(ms(60_000), nothing);
     let _holder = client.acquire("report").await.unwrap();
-    assert!(matches!(takes(5000, once()).await, Ok(Outcome::Busy)));
+    // The holder renews its lease after 10 s, which is its sign of life.
+    sleep(ms(500)).await;
+    assert!(matches!(takes(10_000, once()).await, Ok(Outcome::Busy)));
     cluster.state().active = None;
     assert_eq!(kind(once().await), ErrorKind::NoActive);
+}
+
+#[tokio::test(start_paused = true)]
+async fn call_without_a_wait_takes_over_from_a_dead_holder() {
+    for (lease, wait, period, time, runs) in [
+        (30_000, None, HOUR, 30_000, true),
+        (30_000, Some(5000), HOUR, 5000, false),
+        (30_000, Some(0), HOUR, 0, false),
+        (600_000, None, HOUR, 60_000, false),
+        (30_000, None, ms(24_600), 12_300, false),
+        (30_000, None, ms(4000), 2000, false),
+    ] {
+        let (_cluster, client) = Cluster::start().await;
+        client.acquire("report").lease(ms(lease)).await.unwrap().detach().unwrap();
+        let mut request = client.acquire("report");
+        if let Some(wait) = wait {
+            request = request.wait(ms(wait));
+        }
+        warnings();
+        let outcome = takes(time, request.run_once(period, nothing)).await.unwrap();
+        assert!(matches!((&outcome, runs), (Outcome::Ran(()), true) | (Outcome::Busy, false)));
+        assert_eq!(warnings(), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_holder_is_a_sign_of_life() {
+    let (cluster, client) = Cluster::start().await;
+    let other = cluster.connect(Client::builder(ADDRESSES)).await;
+    other.acquire("report").lease(ms(7500)).await.unwrap().detach().unwrap();
+    let successor = other.acquire("report").lease(ms(1000)).auto_renew(false);
+    let _successor = tokio::spawn(successor.into_future());
+    let outcome = takes(8000, client.acquire("report").run_once(HOUR, nothing)).await;
+    assert!(matches!(outcome, Ok(Outcome::Busy)), "{outcome:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_late_in_the_extra_wait_is_no_sign_of_life_and_no_error() {
+    let (cluster, client) = Cluster::start().await;
+    client.acquire("report").await.unwrap().detach().unwrap();
+    let failover = async {
+        sleep(ms(20_000)).await;
+        cluster.pause(1, ms(2000));
+        cluster.state().table.stretch(ms(2000));
+        cluster.hand_off(2);
+    };
+    let once = takes(32_000, client.acquire("report").run_once(HOUR, nothing));
+    let (outcome, ()) = tokio::join!(once, failover);
+    assert!(matches!(outcome, Ok(Outcome::Ran(()))), "{outcome:?}");
 }
 
 #[tokio::test(start_paused = true)]
