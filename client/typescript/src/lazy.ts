@@ -1,5 +1,5 @@
 /** Work that would run only after its lock was released. */
-import { types } from "node:util";
+import { inspect, types } from "node:util";
 
 const REMEDY = "Iterate it inside the work and return an array, or call acquire inside the generator";
 const UNPROTECTED = "and the lock does not cover what that does later";
@@ -14,6 +14,7 @@ export const RETURNED_AT_ONCE =
 
 const AT_ONCE = 1000; // a leader's work that returns sooner has probably only started a service
 const MAX_SKIPPED = 8; // bounds the search for a promise in a long array
+const PLAIN_TEXT = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };
 
 /** `Object.getOwnPropertyDescriptor` finds a getter too, but takes 2 % of the time of a lock. */
 const getterOf: (this: object, index: number) => unknown = Reflect.get(Object.prototype, "__lookupGetter__");
@@ -47,6 +48,31 @@ export function checkResult(result: unknown): string | undefined {
 		return OBSERVABLE;
 	}
 	return isAsyncIterable ? STREAM : undefined;
+}
+
+/** Refuses the result of a job that has left its work to promises, which could fail after the record (SPEC.md 13.23). */
+export function checkFinished(key: string, result: unknown): void {
+	if (elementsOf(result).some(isPending)) {
+		const what = "the job returned a list with promises that are still pending, so it is not recorded";
+		throw new TypeError(`once "${key}": ${what}. Return Promise.all of the list`);
+	}
+}
+
+/** `Object.values` skips the gaps of a sparse array. */
+function elementsOf(result: unknown): unknown[] {
+	if (types.isSet(result)) {
+		return [...result];
+	}
+	return isRealObject(result) && Array.isArray(result) ? Object.values(result) : [];
+}
+
+/** Only `inspect` tells the state without side effects. `then` and `Promise.race` would hide an unhandled rejection. */
+function isPending(value: unknown): boolean {
+	try {
+		return types.isPromise(value) && /^[^{]*\{\s+<pending>/.test(inspect(value, PLAIN_TEXT));
+	} catch {
+		return false; // a getter of the promise's value has thrown, so the promise has settled
+	}
 }
 
 /** Whether a leader's work, which has just returned after `workMs`, did so at once although nothing had told it to stop. */

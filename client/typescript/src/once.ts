@@ -1,7 +1,7 @@
 /** A job that runs on one machine per period (SPEC.md 13.23). */
 import { randomBytes } from "node:crypto";
 import { NoConnectionError, NotGrantedError, StileError, UnsupportedError } from "./errors.js";
-import { checkResult } from "./lazy.js";
+import { checkFinished, checkResult } from "./lazy.js";
 import { COUNTED } from "./machine/grant.js";
 import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
@@ -249,7 +249,9 @@ export class Job<L extends JobLock> {
 			await lock.release(); // throws: the lock was lost while the maximum was checked
 		}
 		signal?.throwIfAborted();
-		const warning = checkResult(await this.work(lock));
+		const result = await this.work(lock);
+		checkFinished(this.key, result);
+		const warning = checkResult(result);
 		if (warning) {
 			this.host.warnOfLazyResult(warning);
 		}

@@ -1,7 +1,9 @@
 /** Work that would run only after its lock was released. */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { type Client, type ConnectOptions, connect, type Lock } from "../src/index.js";
 import { checkResult, hasReturnedAtOnce } from "../src/lazy.js";
 import { startTestServer } from "../src/testing.js";
@@ -82,6 +84,46 @@ test("promises are found after the gaps of a conditional map, and the search run
 	for (const array of [[], [null], [{ id: 1 }], withGetter, trapped, [trapped], revoked, [revoked], longest]) {
 		assert.equal(checkResult(array), undefined);
 	}
+});
+
+test("a job that returns pending promises fails without a record, and settled promises are values", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, patient);
+	const [pending, fulfilled, rejected] = [new Promise(() => {}), Promise.resolve("<pending>"), Promise.reject(new Error("x"))];
+	rejected.catch(() => {});
+	class Subclass extends Promise<void> {}
+	const sparse = Object.assign([], { 4000000000: pending });
+	for (const list of [
+		[pending],
+		[...new Array(20).fill(fulfilled), 1, pending],
+		new Set([pending]),
+		sparse,
+		[new Subclass(() => {})],
+	]) {
+		const job = locks.runOnce("job", 60_000, () => list);
+		await assert.rejects(job, /^TypeError: once "job": .* still pending, .* Return Promise.all of the list$/);
+	}
+	const hostile = Promise.resolve(Object.defineProperty({}, Symbol.toStringTag, { get: () => assert.fail("a getter") }));
+	for (const [index, list] of [[fulfilled, rejected, hostile], new Set([fulfilled]), [], [{ pending }]].entries()) {
+		assert.deepEqual(await locks.runOnce(index ? `job${index}` : "job", 60_000, () => list), { outcome: "ran" });
+	}
+});
+
+test("the look at a job's promises neither adds nor hides an unhandled rejection", async () => {
+	await using server = await startTestServer();
+	const code = `
+		import { connect } from ${JSON.stringify(new URL("../src/index.js", import.meta.url).href)};
+		process.on("unhandledRejection", (reason) => console.log("unhandled:", reason));
+		const locks = connect("${server.address}", { connectTimeoutMs: 30_000, retryForMs: 60_000 });
+		const rejects = [];
+		const [handled, unhandled] = [1, 2].map(() => new Promise((_, reject) => rejects.push(reject)));
+		handled.catch(() => {});
+		await locks.runOnce("job", 60_000, () => [Promise.reject("early"), handled, unhandled]).catch(({ name }) => console.log(name));
+		rejects[0]("handled");
+		rejects[1]("late");
+		await locks.close();`;
+	const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
+	assert.deepEqual(stdout.trim().split("\n").sort(), ["TypeError", "unhandled: early", "unhandled: late"]);
 });
 
 test("each call of lead warns once if its work returns at once", async () => {
