@@ -26,8 +26,8 @@ export function explain(error: unknown): string {
 }
 
 /**
- * Returns the stack trace of an error, and those of its cause and of the errors that it aggregates. Other properties are left out,
- * because they may contain a request with its credentials.
+ * Returns the stack trace of an error, and those of its cause and of the errors that it aggregates or suppresses. Other properties
+ * are left out, because they may contain a request with its credentials.
  */
 function traceOf(error: unknown, seen: Set<unknown>): string {
 	seen.add(error);
@@ -36,7 +36,9 @@ function traceOf(error: unknown, seen: Set<unknown>): string {
 	}
 	const { stack, cause, errors } = error as Partial<AggregateError>;
 	let trace = stack ?? messageOf(error);
-	for (const inner of [cause, ...(Array.isArray(errors) ? errors : [])]) {
+	// Before Node.js 24 there is no such class, and a compiler gives an ordinary error this name.
+	const both = error.name === "SuppressedError" ? [Reflect.get(error, "error"), Reflect.get(error, "suppressed")] : [];
+	for (const inner of [cause, ...(Array.isArray(errors) ? errors : []), ...both]) {
 		if (inner !== undefined && !seen.has(inner) && seen.size < MAX_TRACES) {
 			trace += `\nCaused by: ${traceOf(inner, seen)}`;
 		}

@@ -3,6 +3,7 @@
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
+import { warningsPrinted } from "./driver/log.js";
 import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { isError } from "./foreign.js";
@@ -375,13 +376,24 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
-	 * Releases the lock at the end of `await using`. It takes at most a second and never throws, so it can't hide your own
-	 * error. To detect a lost lock, check `signal` or call `release`.
+	 * Releases the lock at the end of `await using`. It takes at most a second, and logs a release that fails.
+	 *
+	 * @throws LeaseLostError if the lock was lost, unless you have released or detached it. If your code has failed too, JavaScript
+	 * throws a SuppressedError, with the loss in `error` and your error in `suppressed`
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
+		const wasGivenUp = this.isGivenUp;
+		let loss: LeaseLostError | undefined;
 		await this.#endSoon(() => this.#driver.within(RELEASE_WAIT, this.endBlock())).catch((error: unknown) => {
+			// A loss is logged too, because the message of a SuppressedError would not tell of it (SPEC.md 13.32).
 			this.#driver.releaseFailed(error);
+			loss = error instanceof LeaseLostError ? error : undefined;
 		});
+		loss ??= this.lossAtRelease;
+		if (loss && !wasGivenUp) {
+			await warningsPrinted();
+			throw loss;
+		}
 	}
 }
 

@@ -65,9 +65,9 @@ export class LockSet implements AsyncDisposable {
 		return this.#released ?? allReleased(this.#locks.map((lock) => lock.endBlock()));
 	}
 
-	/** Releases the locks at the end of `await using`. Like that of a single lock, it never throws. */
+	/** Releases the locks at the end of `await using`. As with a single lock, it throws LeaseLostError after a loss. */
 	async [Symbol.asyncDispose](): Promise<void> {
-		await Promise.all(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
+		await allReleased(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
 	}
 }
 

@@ -140,19 +140,6 @@ test("the error of the work wins, and nobody waits for a server that is gone", a
 	await world.locks.close();
 });
 
-test("the end of `await using` throws nothing, so that it hides nothing", async () => {
-	const warnings: string[] = [];
-	await using world = await start({ leaseMs: 500, log: (level, message) => void (level === "warn" && warnings.push(message)) });
-	const own = new Error("own");
-	const block = async () => {
-		await using lock = await world.locks.acquire("door", { renew: false });
-		await aborted(lock.signal);
-		throw own;
-	};
-	await assert.rejects(block, own);
-	assert.match(warnings.join(), /lock "door" was lost/);
-});
-
 test("a signal ends the wait, and no lock is left behind", async () => {
 	await using world = await start();
 	const lock = await world.locks.acquire("door");

@@ -112,7 +112,7 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 			await says("closed");
 			await assertStayHeld(...keys);
 			child.stdin.end();
-			await says(`${"LeaseLostError,".repeat(5)}ok,ok`);
+			await says(`${"LeaseLostError,".repeat(6)}ok`);
 			await says("no connection is left");
 			await exits();
 			await assertPassOn(...keys);

@@ -59,7 +59,7 @@ test("a program that ends prints the count, also of warnings after the closing",
 		const locks = connect("${server.address}", ${JSON.stringify(patient)});
 		const held = await Promise.all(Array.from({ length: 15 }, (_, i) => locks.acquire("k" + i)));
 		await locks.close();
-		await Promise.all(held.map((lock) => lock[Symbol.asyncDispose]()));`;
+		await Promise.allSettled(held.map((lock) => lock[Symbol.asyncDispose]()));`;
 	const { stderr } = await run(code);
 	assert.equal(stderr.match(/StileWarning: lock "k\d+" was lost/g)?.length, 10);
 	assert.match(stderr, /StileWarning: 5 similar warnings were left out: a release failed\n$/);
