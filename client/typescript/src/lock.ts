@@ -6,7 +6,7 @@ import { Report } from "./driver/hook.js";
 import { warningsPrinted } from "./driver/log.js";
 import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
-import { isError } from "./foreign.js";
+import { isError, messageOf } from "./foreign.js";
 import { checkResult } from "./lazy.js";
 import type { Notify } from "./machine/call.js";
 import { ResumedGrant } from "./machine/claim.js";
@@ -430,8 +430,12 @@ export async function runAndRelease<L extends Held, T>(
 		}
 	} catch (error) {
 		// The error may end the process, so the release has to leave first.
-		await driver.within(RELEASE_WAIT, release(lock)).catch(() => {});
-		throw isLoss(error, lock) ? lock.signal.reason : error;
+		const failure = await driver.within(RELEASE_WAIT, release(lock)).catch((failure: unknown) => failure);
+		if (isLoss(error, lock)) {
+			throw lock.signal.reason;
+		}
+		await logHiddenLoss(driver, error, failure instanceof LeaseLostError ? failure : lock.signal.reason);
+		throw error;
 	} finally {
 		driver.working.delete(entry);
 		driver.settle();
@@ -441,6 +445,14 @@ export async function runAndRelease<L extends Held, T>(
 		throw lock.lossAtRelease;
 	}
 	return result;
+}
+
+/** Logs the loss of a lock whose block ends with the work's own error (SPEC.md 13.32). */
+async function logHiddenLoss(driver: Driver, error: unknown, loss: unknown): Promise<void> {
+	if (loss instanceof LeaseLostError && !messageOf(error).includes(loss.message)) {
+		driver.warn("a lock was lost, and its work has failed", `${loss.message}; its work has failed too`);
+		await warningsPrinted();
+	}
 }
 
 /** Waits for a call, or for the failure of the client, and gives the error the caller's stack trace. */

@@ -1,6 +1,8 @@
 /** How a block ends whose lock was lost (SPEC.md 13.32). */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { explain } from "../src/foreign.js";
 import { type Client, connect, LeaseLostError, type Lock, type LockSet } from "../src/index.js";
 import { startTestServer } from "../src/testing.js";
@@ -56,20 +58,69 @@ for (const [name, acquire] of Object.entries(acquires)) {
 	});
 }
 
-test("`await using` throws nothing for a detached lock, or for a release that no server confirms", async () => {
+test("`await using` throws nothing for a detached lock", async () => {
 	await using world = await start();
-	await using _unconfirmed = await world.locks.acquire("door");
-	await using detached = await world.locks.acquire("window");
-	detached.detach();
-	await world.server.close();
+	{
+		await using lock = await world.locks.acquire("door");
+		lock.detach();
+	}
+	assert.deepEqual(world.warnings, []);
 });
 
-test("`await using` throws the loss of a closed client, although no server confirms the release", async () => {
-	await using world = await start();
-	const block = async () => {
+test("if no server confirms the release, `await using` throws only the loss of a closed client", async () => {
+	const block = async (closes: boolean) => {
+		await using world = await start();
 		await using _lock = await world.locks.acquire("door");
 		await world.server.close();
-		await world.locks.close();
+		if (closes) {
+			await world.locks.close();
+		}
 	};
-	await assert.rejects(block, /^LeaseLostError: .*the client was closed/);
+	await Promise.all([block(false), assert.rejects(block(true), /^LeaseLostError: .*the client was closed/)]);
+});
+
+const blocks: Record<string, (locks: Client, work: () => unknown) => Promise<unknown>> = {
+	lock: (locks, work) => locks.lock("door", work),
+	lockAll: (locks, work) => locks.lockAll(["door", "window"], work),
+	runIfFree: (locks, work) => locks.runIfFree("door", work, { waitMs: 30_000 }),
+	runOnce: (locks, work) => locks.runOnce("door", 60_000, work),
+};
+
+for (const [name, block] of Object.entries(blocks)) {
+	test(`${name} throws the work's own error, and logs a loss that the error hides`, async () => {
+		await using world = await start();
+		const steps = [() => {}, () => world.server.breakLock("door"), () => world.locks.close()];
+		for (const [losses, step] of steps.entries()) {
+			const work = async () => {
+				await step();
+				throw own;
+			};
+			await assert.rejects(block(world.locks, work), own);
+			assert.equal(world.warnings.filter((text) => /"door".*its work has failed too/.test(text)).length, losses);
+		}
+	});
+}
+
+test("a loss that the work's error tells of is not logged", async () => {
+	await using world = await start();
+	const work = (lock: Lock) => {
+		world.server.breakLock("door");
+		return lock.keep();
+	};
+	await assert.rejects(world.locks.lock("door", work), LeaseLostError);
+	assert.deepEqual(world.warnings, []);
+});
+
+test("a hidden loss is printed although the error ends the program", async () => {
+	await using server = await startTestServer();
+	const fail = `async ({ key, token }) => { await rival.release(key, token); throw new Error("own"); }`;
+	const dispose = `const lock = await locks.acquire("door"); await (${fail})(lock).finally(() => lock[Symbol.asyncDispose]())`;
+	for (const block of [`await locks.lock("door", ${fail})`, dispose]) {
+		const code = `
+			import { connect } from ${JSON.stringify(new URL("../src/index.js", import.meta.url).href)};
+			const [locks, rival] = [1, 2].map(() => connect("${server.address}", ${JSON.stringify(patient)}));
+			try { ${block}; } catch { process.exit(3); }`;
+		const run = promisify(execFile)(process.execPath, ["--input-type=module", "-e", code], { timeout: 60_000 });
+		await assert.rejects(run, { code: 3, stderr: /StileWarning: .*"door"/ });
+	}
 });
