@@ -87,13 +87,10 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void onceHoldsTheKeyForThePeriod() throws Exception {
-    assertThat(locks.runOnce("job", Every.of(Duration.ofDays(1)), runs::add))
-        .isEqualTo(new OnceResult.Ran());
-    assertThat(
-            served(
-                () ->
-                    locks.runOnce(
-                        "job", Every.of(HOUR), DEFAULTS.withWait(Duration.ZERO), runs::add)))
+    var every = Every.of(Duration.ofDays(1));
+    assertThat(locks.runOnce("job", every, runs::add)).isEqualTo(new OnceResult.Ran());
+    var now = DEFAULTS.withWait(Duration.ZERO);
+    assertThat(served(() -> locks.runOnce("job", every, now, runs::add)))
         .isInstanceOf(OnceResult.Skipped.class);
     locks.close();
     assertThat(runs).hasSize(1);
