@@ -42,6 +42,7 @@ from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
 from ._frameworks.registration import warn_of_order
+from ._frameworks.writes import Watched, watch_transactions
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._holder import Holder
 from ._job import Job
@@ -118,6 +119,7 @@ class Loss:
 
 class Hold(BaseHold):
     _loss: Loss
+    _watched: Sequence[Watched] = ()  # the transactions around its block
 
     @property
     def lost(self) -> threading.Event:
@@ -137,6 +139,8 @@ class Hold(BaseHold):
         Raises LeaseLost if the lock was already lost, as after close(), and Undelivered if no server has confirmed the
         release within 5 seconds. Also raises Refused or Closed.
         """
+        self._watched = ()
+        self._drop_implicit_spans()
         self._release(None, False)
 
     def _release(self, within: float | None, fast: bool) -> None:
@@ -176,6 +180,19 @@ class Hold(BaseHold):
     def _release_after_span(self) -> None:
         self._release(RELEASE_WAIT, self._fast)
 
+    def _enter(self) -> None:
+        BaseHold._enter(self)
+        if not self.shared:
+            self._watched = watch_transactions()
+
+    def _hold_for_writes(self) -> None:
+        """A lock that is lost already is released as usual, and its block tells of the loss."""
+        watched, self._watched = self._watched, ()
+        for around in watched:
+            if around.has_writes() and self.held:
+                for lock in self._outers or (self,):
+                    lock._outlast_writes(around.transaction.database)
+
     def __enter__(self) -> Self:
         self._enter()
         self._guard(self._cut_short)
@@ -188,6 +205,8 @@ class Hold(BaseHold):
         self._leave(error)
 
     def _leave(self, error: BaseException | None) -> None:
+        if self._watched:
+            self._hold_for_writes()
         try:
             self._release(RELEASE_WAIT, self._fast)
         except StileError as lost:
@@ -296,6 +315,10 @@ class Client(BaseClient):
         The call alone takes no lock. The arguments are those of Client.acquire, except renew. Entering raises what
         acquire raises. Leaving raises LeaseLost if the lock was lost meanwhile, unless the block raised an error
         itself. Call lock() for each block: a second block that enters the same result meanwhile raises RuntimeError.
+
+        If an exclusive block has written inside Django's `atomic`, the lock is held until that transaction has ended.
+        It counts as lost 60 seconds after the block, and the commit then raises LeaseLost. Lock.hold_until_commit has
+        no such limit, and Lock.release does not wait for the commit.
         """
         return Block(
             lambda: self.acquire(
@@ -415,7 +438,7 @@ class Client(BaseClient):
         """Waits for the lock and returns it. You must release it (SPEC.md 13.6).
 
         The queue is first in, first out. Locks are not reentrant: a holder that acquires its key again waits. The
-        exception is a key that the caller's transaction holds: see Lock.hold_until_commit.
+        exception is a key that the caller's transaction holds: see lock, and Lock.hold_until_commit.
 
         Args:
             key: 1 to 255 bytes without spaces or control characters.
@@ -735,6 +758,7 @@ class Client(BaseClient):
             try:
                 with self._acquire(key, None, lease, True, permits, value, max_hold, leads=True) as lock:
                     began, lock._fast = monotonic(), False
+                    lock._watched = ()  # the next term would wait for its own transaction
                     if not self._closed:
                         run(work, lock)
                     is_short = monotonic() - began < SHORT_TERM and not lock.lost.is_set()
@@ -802,6 +826,7 @@ class Client(BaseClient):
         if lock:
             lock._fast = False
             with Job(key, call, lock) as job, lock:
+                lock._watched = ()  # after a failure, the next try would wait for its own transaction
                 run(work, lock)
                 if last := job.succeeded():
                     lock._keep(last, last=True)

@@ -17,13 +17,14 @@ from ._driver.loan import Releasing
 from ._driver.runtime import Waiter, monotonic
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
 from ._events import Event
-from ._frameworks.reentry import Reentries, note, noted_lock
+from ._frameworks.reentry import Reentries, note, note_in_any_context, noted_locks
 from ._frameworks.span import Span
-from ._frameworks.transaction import Transaction, transaction_of
+from ._frameworks.transaction import Enclosing, Transaction, transaction_of
 from ._machine import wire
-from ._machine.grant import Grant
+from ._machine.grant import CLIENT_CLOSED, COMMIT_WITHIN, Grant
 from ._machine.keep import Keep
 from ._machine.machine import Machine
+from ._machine.timers import NEVER
 from ._unused import Unused
 from ._work import spans_of
 
@@ -39,6 +40,7 @@ class BaseHold(Guarded):
     _spans: tuple[Span, ...] = ()
     _reentries: Reentries | None = None
     _outers: tuple[BaseHold, ...] = ()  # if a transaction has acquired its keys again: the locks that own the grants
+    _commit_by: float | None = None  # the limit for the transactions that its blocks have written in, once it counts
 
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
@@ -88,6 +90,11 @@ class BaseHold(Guarded):
         is none, the lock is released as usual. If the client knows that the lock is lost, a commit after the block
         raises LeaseLost and commits nothing. A commit inside the block is not checked, so check `held` first.
 
+        An exclusive block of Client that has written inside Django's `atomic` needs no such call, unless the commit may
+        come more than 60 seconds after the block.
+
+        With SQLAlchemy, even a read after a commit inside the block begins a transaction, which then keeps the lock.
+
         Until the transaction ends, this thread or task can acquire the same keys again, and gets them at once.
 
         Args:
@@ -106,15 +113,34 @@ class BaseHold(Guarded):
         if not self._spans:
             self._check_same_transaction(span)
         self._spans += (span,)
+        if self._commit_by is not None:  # its block has ended
+            self._postpone()
         for lock in self._outers or (self,):
             lock._allow_reentry(span)
+            lock._commit_by = None
+
+    def _outlast_writes(self, connection: Any) -> None:
+        """Postpones the release until the end of a transaction in which a block of this lock has written."""
+        transaction = Enclosing(connection)
+        self._commit_by = None
+        if not self._belongs_to(transaction):
+            self._grants[0].in_block = True
+            self._spans += (transaction,)
+            self._allow_reentry(transaction)
+
+    def _drop_implicit_spans(self) -> None:
+        for span in self._spans:
+            if span.is_implicit:
+                span.over = True
+                self._forbid_reentry(span)
 
     def _belongs_to(self, transaction: Transaction) -> bool:
         return any(known.database is transaction.database for known in list(self._transactions))
 
     def _check_same_transaction(self, transaction: Transaction) -> None:
         for outer in self._outers:
-            if outer._transactions and not outer._belongs_to(transaction):
+            was_asked = any(not known.is_implicit for known in list(outer._transactions))
+            if was_asked and not outer._belongs_to(transaction):
                 raise NotGranted(
                     f"{outer._name} is held until the commit of another session or connection, which this thread or "
                     "task has left open: end that transaction first"
@@ -122,8 +148,9 @@ class BaseHold(Guarded):
 
     def _allow_reentry(self, transaction: Transaction) -> None:
         self._transactions[transaction] = None
+        remember = note_in_any_context if transaction.is_implicit else note
         for grant in self._grants:
-            note(self._driver, grant.key, self)
+            remember(self._driver, grant.key, self)
 
     def _forbid_reentry(self, span: Span) -> None:
         """Makes the next transaction of that database wait, since a future or a block may still use the lock."""
@@ -161,6 +188,8 @@ class BaseHold(Guarded):
             self._loss.also = self._reentries.notify_lost
         self._reentries.over = False
         self._reentries.losses[on_lost] = None
+        if self._commit_by is not None:
+            self._postpone()  # the limit does not apply while the lock is in use
 
     def _end_reentry(self, on_lost: Callable[[], None]) -> None:
         if reentries := self._reentries:
@@ -219,9 +248,28 @@ class BaseHold(Guarded):
         spans = [span for span in self._spans if not span.over and (span.watched or span.is_open())]
         for span in spans:
             if not span.watched:
-                span.watch(self._check_not_lost, functools.partial(self._span_ended, span))
+                check = self._check_not_passed_on if span.is_implicit else self._check_not_lost
+                span.watch(check, functools.partial(self._span_ended, span))
                 span.watched = True
+        if any(span.is_implicit for span in spans):
+            self._limit_commit(applies=all(span.is_implicit for span in spans))
         return bool(spans)
+
+    def _limit_commit(self, applies: bool) -> None:
+        """Ends a deadlock between two keys, or a key and a row, which neither the database nor the server can see."""
+        if applies and self._commit_by is None:
+            self._commit_by = monotonic() + COMMIT_WITHIN
+        until = self._commit_by if applies and self._commit_by else NEVER
+        if not self._driver.inherited:
+            for grant in self._grants:
+                self._driver.post(functools.partial(_limit_commit, grant, until))
+
+    def _check_not_passed_on(self) -> None:
+        """A client may be closed between its block and the commit. The key then stays held until the lease ends."""
+        now = monotonic()
+        only_closed = all(grant.why == CLIENT_CLOSED and now < grant.expires for grant in self._leases)
+        if not only_closed:
+            self._check_not_lost()
 
     def _check_not_lost(self) -> None:
         if not (self._released or self.held):
@@ -337,10 +385,17 @@ class BaseHold(Guarded):
         raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
 
 
+def _limit_commit(grant: Grant, until: float, machine: Machine, now: float) -> None:
+    grant.limit_commit(until)
+
+
 def held_by_transaction(driver: Driver, key: bytes, share: int) -> BaseHold | None:
     """Returns the lock with which the caller's open transaction holds the key. share is as on the wire."""
-    outer: BaseHold | None = noted_lock(driver, key)
-    if outer is None or not outer._in_transaction():
+    outer: BaseHold
+    for outer in noted_locks(driver, key):
+        if outer._in_transaction():
+            break
+    else:
         return None
     if (share or math.inf) < (outer._grants[0].share or math.inf):
         raise RuntimeError(

@@ -6,5 +6,6 @@
 - registration.py: the warning for a decorator that stands above a framework's own
 - span.py: work that postpones the release of its lock
 - transaction.py: the transactions of Django and SQLAlchemy
+- writes.py: whether a block has written in a transaction of Django
 - reentry.py: a transaction that acquires its key again
 """

@@ -2,6 +2,7 @@
 
 An acquire does not name its transaction. So the transaction is known by the thread or task that has called
 hold_until_commit, and by its context: asyncio.to_thread and the web frameworks give each call in a thread pool its own.
+The transaction of an enclosing `atomic` is known by its thread alone, as Django's connections are.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ class _Noted(NamedTuple):
 
 
 _noted: contextvars.ContextVar[_Noted | None] = contextvars.ContextVar("stile_lock.until_commit", default=None)
+_in_any_context: weakref.WeakValueDictionary[tuple[object, object, bytes], Any] = weakref.WeakValueDictionary()
 
 
 def _owner() -> object:
@@ -42,12 +44,18 @@ def note(driver: object, key: bytes, lock: object) -> None:
     noted.locks[driver, key] = lock
 
 
-def noted_lock(driver: object, key: bytes) -> Any:
-    """Returns the lock that this thread or task has noted for the key, or None."""
+def note_in_any_context(driver: object, key: bytes, lock: object) -> None:
+    _in_any_context[_owner(), driver, key] = lock
+
+
+def noted_locks(driver: object, key: bytes) -> tuple[Any, ...]:
+    """Returns the locks that this thread or task has noted for the key. They may have been released since."""
     noted = _noted.get()
-    if noted is None or noted.owner != _owner():
-        return None
-    return noted.locks.get((driver, key))
+    if noted is None and not _in_any_context:
+        return ()
+    owner = _owner()
+    in_context = noted.locks.get((driver, key)) if noted and noted.owner == owner else None
+    return tuple(filter(None, (in_context, _in_any_context.get((owner, driver, key)))))
 
 
 class Reentries(Span):

@@ -9,6 +9,7 @@ class Span:
     """A future or a transaction."""
 
     watched = over = False
+    is_implicit = False  # the program has not asked for it, so the lock waits for it only for a limited time
 
     def is_open(self) -> bool:
         raise NotImplementedError

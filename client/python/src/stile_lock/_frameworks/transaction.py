@@ -1,4 +1,4 @@
-"""The transactions of Django and SQLAlchemy, for hold_until_commit. It needs neither library."""
+"""The transactions of Django and SQLAlchemy, until whose end a lock is held. It needs neither library."""
 
 from __future__ import annotations
 
@@ -159,6 +159,23 @@ class _Django(_Intercepted):
         if connection.atomic_blocks:  # those of a TestCase last for the whole test, and never commit
             return not all(block._from_testcase for block in connection.atomic_blocks)
         return not connection.autocommit
+
+
+class Enclosing(_Django):
+    """The transaction of an `atomic` around a block, for which the program has not called hold_until_commit."""
+
+    is_implicit = True
+
+    def has_visible_end(self) -> bool:
+        """In a TestCase, the program's outermost `atomic` stands for the transaction, and ends with its savepoint.
+
+        Without a savepoint, as in Django's own delete(), that end calls no method of the connection.
+        """
+        blocks = self.database.atomic_blocks
+        own = sum(not block._from_testcase for block in blocks)
+        if own == 0:
+            return False
+        return own == len(blocks) or self.database.savepoint_ids[-own] is not None
 
 
 class _Connection(_Intercepted):
