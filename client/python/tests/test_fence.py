@@ -115,6 +115,28 @@ def test_sqlalchemy(connection: Any, dialect: str) -> None:
     assert body(connection) == "committed"
 
 
+@pytest.mark.parametrize(
+    ("table", "written", "tenant"),
+    [("doc", None, "acme"), ("tenant.doc", "tenant", 'Acme-1 {0} 100% "`.x'), ("tenant.doc", "tenant", None)],
+)
+def test_sqlalchemy_translates_the_schema(
+    connection: Any, dialect: str, table: str, written: str | None, tenant: str | None
+) -> None:
+    engine = sqlalchemy.create_engine(f"{dialect}://", creator=lambda: connection, poolclass=sqlalchemy.StaticPool)
+    with engine.begin() as db:
+        if tenant:
+            schema = engine.dialect.identifier_preparer.quote_schema(tenant)
+            db.exec_driver_sql(f"ATTACH '' AS {schema}" if dialect == "sqlite" else f"CREATE SCHEMA {schema}")
+            db.exec_driver_sql(f"CREATE TABLE {schema}.doc AS SELECT * FROM doc")
+    translated = engine.execution_options(schema_translate_map={written: tenant})
+    with sqlalchemy.orm.Session(translated) as session, session.begin():
+        fence.update(session, table, {"id": 7}, {"body": "new"}, 5)
+    with engine.begin() as db:
+        if tenant:
+            assert db.exec_driver_sql(f"SELECT body FROM {schema}.doc").scalar() == "new"
+    assert body(connection) == ("old" if tenant else "new")
+
+
 def test_a_count_that_is_unknown_is_no_success() -> None:
     class Cursor(sqlite3.Cursor):
         rowcount = -1

@@ -7,6 +7,8 @@ Each row stores the greatest token that has written it. Add a column for that:
 MySQL and MariaDB count only rows that changed, so they need a second column, which changes with every update:
 
     ALTER TABLE doc ADD writes BIGINT NOT NULL DEFAULT 0;
+
+Keep these columns out of the model of an ORM, whose save() would write an old token back.
 """
 
 from __future__ import annotations
@@ -44,7 +46,8 @@ def update(
     Args:
         connection: A DB-API connection to PostgreSQL, SQLite or MySQL, an SQLAlchemy Connection or Session, or
             Django's connection.
-        table: The table's name, perhaps with a schema. Names are quoted, so their case matters.
+        table: The table's name, perhaps with a schema. Names are quoted, so their case matters. SQLAlchemy's
+            schema_translate_map applies to it.
         row: The columns and values that identify the row.
         changes: The columns to set, with their new values.
         token: The lock's token.
@@ -58,7 +61,7 @@ def update(
         raise TypeError(f"{type(connection).__name__} is asynchronous: use `await fence.update_async(...)`")
     if hasattr(connection, "get_bind"):  # an SQLAlchemy Session
         connection = connection.connection()
-    statement, values = _statement(*_driver(connection), table, row, changes, token, shared)
+    statement, values = _statement(*_driver(connection), table, row, changes, token, shared, _schemas(connection))
     _check(_execute(connection, statement, values), table, row, token)
 
 
@@ -117,7 +120,14 @@ def _check(count: object, table: str, row: Mapping[str, Any], token: int) -> Non
 
 
 def _statement(
-    driver: str, mark: str, table: str, row: Mapping[str, Any], changes: Mapping[str, Any], token: int, shared: bool
+    driver: str,
+    mark: str,
+    table: str,
+    row: Mapping[str, Any],
+    changes: Mapping[str, Any],
+    token: int,
+    shared: bool,
+    schemas: Mapping[str | None, str | None] | None = None,
 ) -> tuple[str, tuple[Any, ...]]:
     if not isinstance(token, int):
         raise TypeError(f"token is {token!r}: pass lock.token")
@@ -131,10 +141,31 @@ def _statement(
     if is_mysql:
         assignments.append("writes = writes + 1")
     where = " AND ".join(f"{_name(column, quote)} = {mark}" for column in row)
-    statement = f"UPDATE {_name(table, quote)} SET {', '.join(assignments)} WHERE {where} AND fence <= {mark}"
+    target = _table(table, schemas or {}, quote, mark)
+    statement = f"UPDATE {target} SET {', '.join(assignments)} WHERE {where} AND fence <= {mark}"
     stored = () if shared else (token,)
     values = (*changes.values(), *stored, *row.values(), token)
     return statement.format(*range(1, len(values) + 1)), values  # numbers the placeholders of asyncpg
+
+
+def _schemas(connection: Any) -> dict[str | None, str | None]:
+    """Returns SQLAlchemy's schema_translate_map, with which a program chooses the tables of a tenant."""
+    if not hasattr(connection, "exec_driver_sql"):
+        return {}
+    schemas = connection.get_execution_options().get("schema_translate_map") or {}
+    return {written: meant or connection.dialect.default_schema_name for written, meant in schemas.items()}
+
+
+def _table(table: str, schemas: Mapping[str | None, str | None], quote: str, mark: str) -> str:
+    """A schema from the map may have any name, such as a tenant's UUID, so it is escaped instead of checked."""
+    as_written = _name(table, quote)
+    written, _, name = table.rpartition(".")
+    schema = schemas.get(written or None)
+    if not schema:
+        return as_written
+    special = quote + "{}" + ("%" if mark == "%s" else "")  # for SQL, for str.format, and for the driver
+    escaped = "".join(character * 2 if character in special else character for character in schema)
+    return f"{quote}{escaped}{quote}.{_name(name, quote)}"
 
 
 def _name(name: str, quote: str) -> str:
