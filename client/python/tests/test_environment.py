@@ -31,7 +31,7 @@ def test_a_host_without_a_port() -> None:
 
 def test_defaults_and_options() -> None:
     plain = {"addresses": "127.0.0.1", "secret": None, "name": None, "retry_for": None}
-    assert read_environment({"STILE_ADDRS": "", "STILE_TLS": "no", "STILE_MINE": "1"}, {}) == plain
+    assert read_environment({"STILE_TLS": "no", "STILE_MINE": "1"}, {}) == plain
     variables = {"STILE_ADDRS": "a,b:1", "STILE_ADDR": "mine", "STILE_NAME": "ann", "STILE_RETRY_FOR": "1m0.5s"}
     assert read_environment(variables, {}) == plain | {"addresses": ["a:5625", "b:1"], "name": "ann", "retry_for": 60.5}
     assert read_environment(variables | {"STILE_TLS": "?"}, plain | {"tls": False}) == plain | {"tls": False}
@@ -43,8 +43,8 @@ def test_defaults_and_options() -> None:
         ("STILE_SECRET", "sesame", "STILE_SECRET_FILE"),
         ("STILE_SECRET_FILE", "sesame", "no such file"),
         ("STILE_SECRET_FILE", os.devnull, "it is empty"),
-        ("STILE_ADDR", "lock1", "STILE_ADDRS"),
-        ("STILE_ADDRESS", "lock1", "STILE_ADDRS"),
+        ("STILE_ADDRS", "", "without a value"),
+        ("STILE_ADDRS", " ", "without a value"),
         ("STILE_ADDRS", "lock1:0", "host:port"),
         ("STILE_NAME", "two words", "without spaces"),
         ("STILE_RETRY_FOR", "30", "with a unit"),
@@ -63,9 +63,27 @@ def test_errors_name_the_variable(name: str, value: str, advice: str) -> None:
     assert "sesame" not in str(caught.value)
 
 
-@pytest.mark.parametrize("vector", json.loads((VECTORS / "variables.json").read_text()), ids=lambda v: v["name"])
+each_variable = pytest.mark.parametrize(
+    "vector", json.loads((VECTORS / "variables.json").read_text()), ids=lambda v: v["name"]
+)
+
+
+@each_variable
+@pytest.mark.parametrize("value", ["sesame", ""])
+def test_misspelt_addresses_are_refused(vector: dict[str, Any], value: str, caplog: pytest.LogCaptureFixture) -> None:
+    variables = {vector["name"]: value}
+    if vector.get("refused"):
+        with pytest.raises(ValueError, match=f"^{vector['name']}: there is no such setting: .* in STILE_ADDRS$"):
+            read_environment(variables, {})
+        assert caplog.messages == []
+    else:
+        assert read_environment(variables, {})["addresses"] == "127.0.0.1"
+    assert read_environment(variables | {"STILE_ADDRS": ""}, {"addresses": "lock1"})["addresses"] == "lock1"
+
+
+@each_variable
 def test_misspelt_variables(vector: dict[str, Any], caplog: pytest.LogCaptureFixture) -> None:
-    read_environment({vector["name"]: "sesame", "STILE_NAME": "ann"}, {})
+    read_environment({vector["name"]: "sesame", "STILE_NAME": "ann", "STILE_ADDRS": "lock1"}, {})
     assert len(caplog.messages) == bool(vector["means"])
     for message in caplog.messages:
         assert repr(vector["name"]) in message

@@ -32,19 +32,16 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
         except (ValueError, OSError) as why:
             raise ValueError(f"{name}: {why}") from None
 
-    def refuse(name: str, advice: str) -> None:
-        if variables.get(name):
-            raise ValueError(f"{name}: there is no such setting: {advice}")
-
-    warn_of_misspellings(variables)
-    refuse("STILE_SECRET", "put the secret into a file, and name that in STILE_SECRET_FILE")
     options = dict(given)
-    if "addresses" not in options and variables.get("STILE_ADDRS", "").strip():
+    if "addresses" not in options and "STILE_ADDRS" in variables:
         options["addresses"] = read("STILE_ADDRS", lambda text: [address.text for address in parse_addresses(text)])
     elif "addresses" not in options:
-        for name in ("STILE_ADDR", "STILE_ADDRESS"):
-            refuse(name, "the addresses belong in STILE_ADDRS")
+        refuse_misspelt_addresses(variables)
         options["addresses"] = "127.0.0.1"
+    warn_of_misspellings(variables)
+    if variables.get("STILE_SECRET"):
+        advice = "put the secret into a file, and name that in STILE_SECRET_FILE"
+        raise ValueError(f"STILE_SECRET: there is no such setting: {advice}")
     for option, name, parse in (
         ("secret", "STILE_SECRET_FILE", secret_file),
         ("name", "STILE_NAME", client_name),
@@ -60,6 +57,13 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
             options["tls"] = functools.partial(tls_context, *files)
             options["tls"]()
     return options
+
+
+def refuse_misspelt_addresses(names: Iterable[str]) -> None:
+    """With the default address, each machine would lock at its own node (SPEC.md 13.26)."""
+    for name in sorted(names):
+        if meant_by(name) == "STILE_ADDRS" or name.upper().startswith("STILE_ADDR"):
+            raise ValueError(f"{name}: there is no such setting: the addresses belong in STILE_ADDRS")
 
 
 def warn_of_misspellings(names: Iterable[str]) -> None:
