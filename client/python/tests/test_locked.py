@@ -7,6 +7,7 @@ import contextvars
 import functools
 import gc
 import inspect
+import itertools
 import random
 import sys
 import warnings
@@ -14,6 +15,8 @@ import weakref
 from types import SimpleNamespace
 from typing import Any
 
+import celery
+import click
 import pytest
 from test_wrappers import decorators, logged
 
@@ -259,31 +262,28 @@ def test_annotations_may_name_undefined_types() -> None:
     asyncio.run(tasks.close())
 
 
-class Registered:
-    """Stands for the result of Celery's @app.task."""
-
-    __module__ = "celery.app.task"
-
-    def __call__(self) -> None: ...
-
-
-class Mail(Registered):
-    """The class of a task belongs to the user's module."""
-
-
-class AsyncMail(Registered):
-    async def __call__(self) -> None: ...  # type: ignore[override]
-
-
-def test_a_lock_above_a_decorator_that_registers_the_function_is_reported() -> None:
+def test_a_lock_above_a_task_of_celery_is_refused() -> None:
+    app = celery.Celery(set_as_current=False)
+    lazy = app.task(ship)
+    ready = celery.Celery(set_as_current=False).task(lazy=False)(ship)
     threads, tasks = stile.Client("127.0.0.1:1"), stile.AsyncClient("127.0.0.1:1")
-    for locks, func in [(threads, Mail()), (threads, logged(Mail())), (tasks, AsyncMail())]:
-        for decorate in decorators(locks):
-            with pytest.warns(UserWarning, match="put the decorator of celery first") as caught:
-                decorate(func)
-            assert [warning.filename for warning in caught] == [__file__]
+    for decorate in (*decorators(threads), *decorators(tasks)):
+        for task in (lazy, ready, logged(ready), celery.shared_task(ship)):
+            with pytest.raises(TypeError, match=r"write @app\.task or @shared_task first"):
+                decorate(task)
+    assert not lazy.__evaluated__()
+    assert app.task(threads.locked("order/{order}")(ship)).name.endswith("ship")
     threads.close()
     asyncio.run(tasks.close())
+
+
+def test_a_lock_above_another_decorator_that_registers_the_function_is_reported() -> None:
+    command = click.command("ship")(lambda: None)
+    with stile.Client("127.0.0.1:1") as locks:
+        for func, decorate in itertools.product((command, logged(command)), decorators(locks)):
+            with pytest.warns(UserWarning, match="put the decorator of click first") as caught:
+                decorate(func)
+            assert [warning.filename for warning in caught] == [__file__]
 
 
 @pytest.mark.parametrize("module", ["airflow.decorators.base", "airflow.sdk.bases.decorator"], ids=["2", "3"])
@@ -293,17 +293,6 @@ def test_a_lock_above_a_task_of_airflow_is_reported(module: str) -> None:
         for decorate in decorators(locks):
             with pytest.warns(UserWarning, match="put the decorator of airflow first"):
                 decorate(task)
-
-
-def test_the_order_is_reported_before_a_lazy_proxy_is_evaluated() -> None:
-    class Proxy(Registered):
-        def __getattribute__(self, name: str) -> None:
-            raise LookupError("evaluated")
-
-    with stile.Client("127.0.0.1:1") as locks, warnings.catch_warnings(action="error"):
-        for decorate in decorators(locks):
-            with pytest.raises(UserWarning, match="celery"):
-                decorate(Proxy())
 
 
 @pytest.mark.filterwarnings("error")

@@ -9,13 +9,14 @@ import io
 import itertools
 import threading
 import warnings
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 import pytest
 import redis.asyncio
 from test_direct import until
+from twisted.internet import defer
 
 import stile_lock as stile
 from stile_lock.testing import Server
@@ -229,3 +230,35 @@ def test_a_value_that_can_be_awaited_is_returned(stile_node: str) -> None:
             assert decorate(lambda: cache)() is cache
         assert locks.run_once("job", 3600, lambda lock: cache)
     asyncio.run(main())
+
+
+def test_a_deferred_of_twisted_is_a_value_only_if_it_has_fired(stile_node: str) -> None:
+    @defer.inlineCallbacks
+    def waits(*_: object) -> Generator[Any, None, None]:
+        yield defer.Deferred()
+
+    def waits_in_a_callback(*_: object) -> object:
+        return defer.succeed(None).addCallback(waits)
+
+    async def returns_it() -> object:
+        return waits()
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                with pytest.raises(TypeError, match=r"a Deferred that has not fired.*asFuture"):
+                    await decorate(returns_it)()
+            with pytest.raises(TypeError, match="a Deferred that has not fired"):
+                await locks.run_once("job", 3600, waits)
+
+    asyncio.run(main())
+    fired = defer.succeed(7)
+    with stile.Client(stile_node, retry_for=60) as locks:
+        for work in (waits, waits_in_a_callback):
+            calls = [decorate(work) for decorate in decorators(locks)]
+            for call in (*calls, functools.partial(locks.run_once, "job", 3600, work)):
+                with pytest.raises(TypeError, match=r"a Deferred that has not fired.*blockingCallFromThread"):
+                    call()
+        for decorate in decorators(locks):
+            assert decorate(lambda: fired)() is fired
+        assert locks.run_once("job", 3600, lambda lock: fired), "no period was recorded as done"

@@ -41,7 +41,7 @@ from ._driver.runtime import Waiter, for_this_thread, monotonic
 from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
-from ._frameworks.registration import warn_of_order
+from ._frameworks.registration import check_order
 from ._frameworks.writes import Watched, watch_transactions
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._holder import Holder
@@ -256,7 +256,7 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
 
     def __call__(self, func: F) -> F:
         self._unused = None
-        warn_of_order(func)
+        check_order(func)
         check_synchronous(func)
         template.warn_of_fields(self._keys, func)
 
@@ -377,14 +377,15 @@ class Client(BaseClient):
         is allowed; calls whose texts are equal share a lock. lock() takes its key as it is, so the same lock is
         lock(key_of(f"order/{id}")). A mistake in the template raises ValueError at the decoration. A call raises what
         lock raises, and TypeError if a field is None or an object whose text shows its memory address. Put this
-        decorator below one that registers the function, such as Celery's @app.task.
+        decorator below one that registers the function, such as Flask's @app.route. Above Celery's @app.task, it raises
+        TypeError.
 
         With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
         a call queues only if wait is given.
 
         If the function returns a future, the lock is held until the future is done; to avoid that, use `with` inside
         the function instead. If it returns a coroutine, a generator or the result of @contextmanager, whose work would
-        begin after the release, the call raises TypeError.
+        begin after the release, the call raises TypeError. So it does for a Deferred of Twisted that has not fired.
         """
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
@@ -393,7 +394,7 @@ class Client(BaseClient):
             wait = skipping_wait(wait or 0)
 
         def decorate(func: F) -> F:
-            warn_of_order(func)
+            check_order(func)
             check_synchronous(func)
             keys = template.Template(key, func, self._log)
 

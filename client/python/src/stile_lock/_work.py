@@ -10,6 +10,7 @@ import concurrent.futures
 import contextlib
 import inspect
 import itertools
+import sys
 import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any
@@ -22,6 +23,8 @@ Future = asyncio.Future[Any] | concurrent.futures.Future[Any]
 FUTURES = (asyncio.Future, concurrent.futures.Future)
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes, tuple, list, dict])  # faster than isinstance with an ABC
 _MAPS = frozenset([map, filter, itertools.starmap])  # they call a function for each item that is read
+_AWAIT_DEFERRED = "write `await deferred.asFuture(asyncio.get_running_loop())` inside the function"
+_WAIT_FOR_DEFERRED = "lock in a thread, and wait there with threads.blockingCallFromThread(reactor, function)"
 
 
 def _generator() -> Generator[None, None, None]:
@@ -74,11 +77,22 @@ def check_result(func: Callable[..., object], result: object, awaited: bool) -> 
         kind, advice = "a generator", f"return a list, or take the lock with {statement} inside the generator"
     elif isinstance(result, _MANAGERS):
         kind, advice = "a context manager", f"take the lock with {statement} around its yield"
+    elif is_unfired_deferred(result):
+        kind, advice = "a Deferred that has not fired", _AWAIT_DEFERRED if awaited else _WAIT_FOR_DEFERRED
     else:
         if type(result) in _MAPS:
             _warn_of_map(func, result)
         return
     raise Unfinished(f"{name_of(func)} returned {kind}, which would run after the release: {advice}")
+
+
+def is_unfired_deferred(result: object) -> bool:
+    """A Deferred of Twisted is paused while one of its callbacks waits for another Deferred."""
+    deferred = getattr(sys.modules.get("twisted.internet.defer"), "Deferred", None)
+    if deferred is None or not issubclass(type(result), deferred):
+        return False
+    state: Any = result
+    return bool(state.paused or not state.called)
 
 
 def _warn_of_map(func: Callable[..., object], result: object) -> None:

@@ -3,7 +3,7 @@
 - template.py: a key that is made from the arguments of a function
 - current.py: the lock of the decorated function that is running
 - method_decorator.py: what Django's method_decorator gives to a decorator
-- registration.py: the warning for a decorator that stands above a framework's own
+- registration.py: the check for a decorator that stands above a framework's own
 - span.py: work that postpones the release of its lock
 - transaction.py: the transactions of Django and SQLAlchemy
 - writes.py: whether a block has written in a transaction of Django
