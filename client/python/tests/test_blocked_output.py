@@ -159,7 +159,9 @@ def test_a_warning_is_in_a_slow_log_when_its_call_returns(node: Server, output: 
         await check("shortened", lambda: locks.acquire_all(["b", "c"], lease=TOO_LONG + 2))
         await check("shortened", lambda: locks.resume(*results[0].detach(), lease=TOO_LONG + 3))
         await settle(locks.run_once("job", 86400, lambda lock: None))
-        await check("longer period", lambda: locks.run_once("job", 60, lambda lock: None))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("stile_lock._machine.once.FAR_OFF", -1)
+            await check("is off by", lambda: locks.run_once("job", 86400, lambda lock: None))
         output.records.clear()
         limited = await settle(locks.acquire("d", max_hold=0.001))
         await settle(limited.lost.wait())

@@ -162,10 +162,8 @@ def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
         assert ("servers were away" in line) == (skew > 0)
 
 
-def warnings_of_a_skip(
-    period: float | str, record: bytes, wall: float, zone: tzinfo = UTC, key: bytes = b"job"
-) -> list[str]:
-    """Returns what a call at that time logs when the record skips it."""
+def error_for(period: float | str, record: bytes, wall: float, zone: tzinfo = UTC, key: bytes = b"job") -> str | None:
+    """Returns the error of a call that meets the record at that time, or None if the record skips it."""
     world = World("s1:1")
     found = read_record(record)
     assert found is not None
@@ -175,29 +173,33 @@ def warnings_of_a_skip(
     call = OnceCall(world.machine, key, period, zone, 0, 30_000, 1, wall - world.now, None)
     world.machine.begin(call, world.now)
     world.ends(call, 1)
-    assert call.result.status == "skipped"
-    return [line for line in world.logs if "is off by" not in line]
+    assert not call.grants
+    assert all("is off by" in line for line in world.logs)
+    assert isinstance(call.error, ValueError) or call.result.status == "skipped"
+    return str(call.error) if call.error else None
 
 
 @pytest.mark.parametrize("period", ["minute", "hour", 60.0])
-def test_the_record_of_a_longer_period_is_reported(period: float | str) -> None:
+def test_the_record_of_a_longer_period_is_an_error(period: float | str) -> None:
     record = b"once until=2026-12-27T00:00:00.000Z at=2026-12-26T03:00:07.250Z by=ann"
     wall = datetime(2026, 12, 26, 3, 0, 30, tzinfo=UTC).timestamp()
-    assert warnings_of_a_skip(period, record, wall, key=b"-ann's") == [
-        """once "-ann's": the job is skipped by the record of a longer period, or of another time zone, """
+    assert error_for(period, record, wall, key=b"-ann's") == (
+        """once "-ann's": the key has the record of a longer period, which would skip the job """
         r"until 2026-12-27T00:00:00.000Z. To end that record, run: stile release --token 17 -- '-ann'\''s'"
-    ]
-    assert warnings_of_a_skip("day", record, wall) == []
-    assert warnings_of_a_skip("week", record, wall) == []
-    assert len(warnings_of_a_skip("day", record, wall, zoneinfo.ZoneInfo("Europe/Madrid"))) == 1
+    )
 
 
-@pytest.mark.parametrize(("longer", "warnings"), [(5, 0), (5.002, 1)])
-def test_a_record_may_outlast_a_duration_by_five_seconds(longer: float, warnings: int) -> None:
-    assert len(warnings_of_a_skip(60.0, write_record(OFFSET + 60 + longer, OFFSET, b"ann"), OFFSET)) == warnings
+@pytest.mark.parametrize("zone", ["UTC", "Europe/Madrid", "Pacific/Kiritimati"])
+@pytest.mark.parametrize("vector", json.loads((VECTORS / "records.json").read_text()))
+def test_which_records_are_of_a_longer_period(vector: dict[str, Any], zone: str) -> None:
+    period = vector.get("every") or (f"{vector['minutes']} minutes" if "minutes" in vector else None)
+    record = f"once until={vector['until']} at={vector['at']} by=ann".encode()
+    wall = datetime.fromisoformat(vector["at"]).timestamp()
+    error = error_for(period or vector["duration_ms"] / 1000, record, wall, zoneinfo.ZoneInfo(zone))
+    assert (error is not None) == vector["longer"]
 
 
-def test_a_record_of_the_same_period_is_never_reported() -> None:
+def test_a_record_of_the_same_period_is_never_an_error() -> None:
     rng = random.Random(1)
     changes = [("Europe/Madrid", "2026-03-29T01:00Z"), ("Europe/Madrid", "2026-10-25T01:00Z")]
     changes += [("Australia/Lord_Howe", "2026-04-04T15:00Z"), ("America/Santiago", "2026-09-06T04:00Z")]
@@ -208,13 +210,13 @@ def test_a_record_of_the_same_period_is_never_reported() -> None:
         granted = period_end(period, zone, near) + rng.uniform(-12, 2)
         until = period_end(period, zone, granted)
         at = rng.choice([granted, rng.uniform(granted, until), until - 0.002])
-        assert warnings_of_a_skip(period, write_record(until, at, b"ann"), granted - 1, zone) == []
+        assert error_for(period, write_record(until, at, b"ann"), granted - 1, zone) is None
 
 
-@pytest.mark.parametrize("at", [b"0001-01-01T00:00:00", b"9999-12-31T23:59:59"])
-def test_a_record_from_an_end_of_the_calendar_still_skips(at: bytes) -> None:
+@pytest.mark.parametrize(("at", "longer"), [(b"0001-01-01T00:00:00", True), (b"9999-12-31T23:59:59", False)])
+def test_a_record_from_an_end_of_the_calendar_is_judged_like_any_other(at: bytes, longer: bool) -> None:
     record = b"once until=2030-01-01T00:00:00.000Z at=%b.000Z by=ann" % at
-    assert warnings_of_a_skip("day", record, OFFSET, zoneinfo.ZoneInfo("America/Santiago")) == []
+    assert bool(error_for("day", record, OFFSET, zoneinfo.ZoneInfo("America/Santiago"))) == longer
 
 
 @pytest.mark.parametrize("outage", [25, 40])

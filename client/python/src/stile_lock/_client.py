@@ -797,15 +797,18 @@ class Client(BaseClient):
                 the work. A call that is early by no more than its wait sleeps until then, and runs the work. An earlier
                 call is skipped.
             wait: How long to wait while another machine runs the work: half of the rest of the period at most. A slow
-                answer does not make the key busy: the call waits for that answer, as run_if_free does.
+                answer does not make the key busy: the call waits for that answer, as run_if_free does. The default is 5
+                seconds, and goes on for up to 60 seconds until the holder shows that it is alive.
             share: How many machines run the work. With more than one, and with servers that have no values, there is no
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
             zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.
 
-        Raises the errors of acquire and of work, and ValueError if the rest of the period exceeds the servers'
-        --max-lease (24 hours by default). The record is sent until it is confirmed or the lease ends. If that fails, or
-        the lock is lost, the error is usually LeaseLost, and says "the job ran, but that is not recorded": another
-        machine may repeat the work. Work that releases its own lock is not recorded either, which is logged.
+        Raises the errors of acquire and of work. Raises ValueError if the rest of the period exceeds the servers'
+        --max-lease (24 hours by default), or if the key has the record of a longer period.
+
+        The record is sent until it is confirmed or the lease ends. If that fails, or the lock is lost, the error is
+        usually LeaseLost, and says "the job ran, but that is not recorded": another machine may repeat the work. Work
+        that releases its own lock is not recorded either, which is logged.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
         sys.exit(0) does not count as done, so call a command of click with standalone_mode=False, and raise an

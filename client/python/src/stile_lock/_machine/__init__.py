@@ -32,6 +32,7 @@ Acquires:
 - holding.py: what an answer says of a holder (4.9)
 - long_wait.py: the warning that names the holder (13.27)
 - once.py, periods.py: which call runs the job of a period (13.23)
+- sign_of_life.py: whether the holder of a job's key is alive (13.23)
 
 Locks:
 

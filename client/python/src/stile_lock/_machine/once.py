@@ -6,7 +6,7 @@ import contextlib
 import math
 import re
 from collections.abc import Callable
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 
 from .._errors import LeaseLost, NoConnection, NotGranted, Undelivered, Unsupported
 from .._holder import Holder
@@ -16,12 +16,13 @@ from .acquire import Acquire, InternalAcquire
 from .call import Pause
 from .delivery import DELIVER_FOR, RESEND, Delivery
 from .keep import Keep
-from .periods import CLOCKS_DIFFER, length_of, period_end
+from .periods import CLOCKS_DIFFER, length_of, longest_record, period_end
 from .query import Look
 from .record import Finish
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
 from .second_try import OWN_RELEASE
+from .sign_of_life import EXTRA_WAIT, EXTRA_WAITS_FOR, SignOfLife
 from .timers import NEVER
 
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
@@ -54,6 +55,8 @@ def _write_time(time: datetime) -> str:
 
 class OnceCall(Script):
     """Ends with the lock of the key, or with the reason why the work does not run here."""
+
+    needs_sign_of_life = False  # the user has given no wait
 
     def __init__(
         self,
@@ -88,7 +91,7 @@ class OnceCall(Script):
         wait = min(self._wait, half)
         try:
             if self._records:
-                yield from self._by_record(wait)
+                yield from self._by_record(wait, began + min(EXTRA_WAITS_FOR, half))
         except Unsupported:
             self._records = False
         if not self._records:
@@ -119,17 +122,25 @@ class OnceCall(Script):
         call.may_wait_for_node = may_wait_for_node
         return self._hold(call.serve(self))
 
-    def _by_record(self, wait: float) -> Steps:
+    def _by_record(self, wait: float, extra_waits_end: float) -> Steps:
         ends = self._now + wait
         horizon = self._wall + (CLOCKS_DIFFER if isinstance(self._period, str) else wait)
         refusals = pauses = 0
         outage_began = NEVER
         releases = tuple(self.machine.hurried.get(self._key, ()))
+        life = SignOfLife()
         while not self.grants:
             over, look = self._now >= ends, Look(self.machine, self._key)
             look.outage_began, outage_began = outage_began, NEVER
             yield look
-            if look.holder and (record := read_record(look.holder.value)) is not None and record.until:
+            record = read_record(look.holder.value) if look.holder else None
+            is_own = look.holder and any(release.is_for(look.holder.token) for release in releases)
+            may_be_dead = False
+            if look.holder and record is None and not is_own:
+                life.note(look.holder, look.sent, self._now)
+                may_be_dead = self.needs_sign_of_life and not life.seen
+            waits_extra = over and may_be_dead and self._now < extra_waits_end
+            if look.holder and record is not None and record.until:
                 until = record.until.timestamp()
                 self._compare_clocks(record.by, until, look.holder.expires_in)
                 if until > horizon:
@@ -138,8 +149,8 @@ class OnceCall(Script):
                     return
                 self._start = max(self._start, until)
                 yield from self._remove(look.holder, until)
-            elif look.holder and over:
-                if not any(release.is_for(look.holder.token) for release in releases):
+            elif look.holder and over and not waits_extra:
+                if not is_own:
                     return
                 # The client's own released lock does not make the key busy (SPEC.md 13.24).
                 pauses += 1
@@ -149,12 +160,15 @@ class OnceCall(Script):
             else:
                 asked = self._now
                 left = min(ends - asked, LOOK_EVERY)
+                if waits_extra:
+                    left = min(extra_waits_end - asked, EXTRA_WAIT)
+                    self.waits_since = NEVER  # no long wait (SPEC.md 13.27)
                 try:
                     yield from self._acquire(left)
                 except NotGranted as error:
                     if error.unserved and left > 0:
                         outage_began = asked + left  # the wait for an answer must not add to retry_for
-                    if over:
+                    if over and not waits_extra:
                         refusals += 1
                         was_ignored = error.unserved and self._now >= asked + RETRY_FOR
                         if was_ignored or refusals * AFTER_TRY > RETRY_FOR:
@@ -176,22 +190,15 @@ class OnceCall(Script):
         )
 
     def _compare_periods(self, record: OnceResult, token: int) -> None:
-        """Warns of a record that this call's period can't have written. Both of its times are the writer's."""
+        """Refuses a record that this call's period can't have written. Both of its times are the writer's."""
         assert record.at
         assert record.until
-        try:
-            latest = self._end_from(record.at.timestamp() + CLOCKS_DIFFER)
-        except (OSError, OverflowError, ValueError):  # the time lies at an end of the calendar
+        if record.until - record.at <= timedelta(seconds=longest_record(self._period)):
             return
-        if record.until.timestamp() <= latest:
-            return
-        self.warn(
-            "once %s: the job is skipped by the record of a longer period, or of another time zone, until %s. "
-            "To end that record, run: stile release --token %d -- '%s'",
-            wire.show(self._key),
-            _write_time(record.until),
-            token,
-            self._key.decode(errors="backslashreplace").replace("'", r"'\''"),
+        key = self._key.decode(errors="backslashreplace").replace("'", r"'\''")
+        raise ValueError(
+            f"once {wire.show(self._key)}: the key has the record of a longer period, which would skip the job until "
+            f"{_write_time(record.until)}. To end that record, run: stile release --token {token} -- '{key}'"
         )
 
     def _remove(self, record: Holder, until: float) -> Steps:

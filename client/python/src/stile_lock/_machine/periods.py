@@ -9,6 +9,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 
 CLOCKS_DIFFER = 5.0
 DAY = 86_400
+CLOCK_CHANGE = 7200  # the most that a change of the clocks adds to a day, a week or a month
 NAMES = "'minute', '15 minutes', 'hour', 'day', 'week' or 'month'"
 
 _LENGTHS = {"minute": 60, "hour": 3600, "day": DAY, "week": 7 * DAY, "month": 31 * DAY}
@@ -33,6 +34,14 @@ def length_of(period: str) -> int:
             f"use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes. {_ADVICE}"
         )
     return minutes * 60
+
+
+def longest_record(period: float | str) -> float:
+    """Returns the most seconds between the `at` and the `until` of this period's record, in any time zone."""
+    if not isinstance(period, str):
+        return period + CLOCKS_DIFFER
+    length = length_of(period)
+    return length + CLOCKS_DIFFER + (CLOCK_CHANGE if length >= DAY else 0)
 
 
 def period_end(period: str, zone: tzinfo | None, wall: float) -> float:

@@ -61,6 +61,7 @@ class Look(Ask):
 
     verb = "holder"
     outage_began = NEVER  # if another part of the same call has met it first; retry_for counts from then
+    sent = 0.0  # when the request was sent that has been answered
 
     def __init__(self, machine: ScriptHost, key: bytes, known: int | None = None) -> None:
         line = wire.who(key, 0, wire.NO_QUEUE) if known is None else wire.who(key, known, WATCH_WAIT_MS)
@@ -72,6 +73,7 @@ class Look(Ask):
         super()._begin(now)
 
     def _served(self, request: Request, answer: wire.Answer, now: float) -> None:
+        self.sent = request.sent
         if answer.token:
             holding = parse_holding(answer.line)
             facts = holding.facts() if holding else (None, None, None)
