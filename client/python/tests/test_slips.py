@@ -1,19 +1,24 @@
-"""Warnings for ordinary slips whose work would run without the lock (SPEC.md 13.33)."""
+"""Ordinary slips whose work would run without the lock, or twice (SPEC.md 13.23, 13.33)."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import os
+import re
 import signal
 import subprocess
 import sys
 import weakref
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Any
 
 import click
 import pytest
+from test_hosts import run
+from twisted.internet import defer
 
 import stile_lock as stile
 from stile_lock import _aio, _base, _client
@@ -152,19 +157,63 @@ def run_once(kind: Any, address: str, job: Callable[[], object]) -> Any:
         return locks.run_once("job", 3600, lambda _: job())
 
 
+def exit_as_click_8_1() -> None:
+    try:
+        raise click.exceptions.Exit
+    except click.exceptions.Exit:
+        sys.exit(0)
+
+
 @both_clients
-def test_a_job_that_exits_with_zero_is_logged_and_not_done(
+def test_a_job_that_exits_with_zero_fails_and_is_not_done(
     kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     command = click.command("report")(lambda: None)
-    jobs: list[Callable[[], object]] = [sys.exit, lambda: sys.exit(0), lambda: command([])]
-    for count, job in enumerate(jobs, 1):
-        with pytest.raises(SystemExit):
+    jobs: list[Callable[[], object]] = [sys.exit, lambda: sys.exit(0), lambda: command([]), exit_as_click_8_1]
+    for job in jobs:
+        with pytest.raises(
+            RuntimeError, match=re.escape(f"once 'job': the job ran, but that is not recorded: {EXITED}")
+        ):
             run_once(kind, stile_node, job)
-        assert len(logged(caplog, f"once 'job': the job ran, but that is not recorded: {EXITED}")) == count
+        try:
+            raise LookupError("the caller handles this, and not the job")
+        except LookupError:
+            with pytest.raises(RuntimeError, match="standalone_mode=False"):
+                run_once(kind, stile_node, job)
     assert run_once(kind, stile_node, lambda: command([], standalone_mode=False))
     assert not run_once(kind, stile_node, sys.exit)
+    assert logged(caplog, EXITED) == []
+
+
+@both_clients
+def test_an_exit_while_the_job_handles_an_exception_is_only_logged(
+    kind: Any, stile_node: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    def stops(end: Callable[[], object] = sys.exit) -> None:
+        try:
+            raise KeyboardInterrupt
+        except KeyboardInterrupt:
+            end()
+
+    command = click.command("report")(lambda: stops())
+    for job in (stops, lambda: command([]), lambda: stops(exit_as_click_8_1)):
+        with pytest.raises(SystemExit):
+            run_once(kind, stile_node, job)
     assert len(logged(caplog, EXITED)) == 3
+
+
+@both_clients
+@pytest.mark.parametrize("container", [list, tuple, set])
+def test_a_job_that_returns_unfinished_futures_fails_and_is_not_done(
+    kind: Any, container: Any, stile_node: str
+) -> None:
+    done: Future[None] = Future()
+    done.set_result(None)
+    with contextlib.closing(asyncio.new_event_loop()) as loop, contextlib.closing(asyncio.sleep(0)) as coroutine:
+        for unfinished in (Future[None](), loop.create_future(), coroutine, defer.Deferred[None]()):
+            with pytest.raises(TypeError, match="has not finished, so the job is not recorded: wait for all"):
+                run_once(kind, stile_node, functools.partial(container, [7, done, unfinished]))
+    assert run_once(kind, stile_node, lambda: container([7, done, coroutine, defer.succeed(7)]))
 
 
 @both_clients
@@ -194,3 +243,17 @@ print(stile_lock.Client.from_env().run_once("job", 3600, job).status)
     result = subprocess.run([sys.executable, "-c", program], env=env, capture_output=True, text=True, timeout=60)
     assert result.stdout == "ran\n"
     assert EXITED not in result.stderr
+
+
+def test_the_exit_of_a_signal_handler_of_gevent_stays_an_exit(stile_node: str) -> None:
+    program = """
+from gevent import monkey; monkey.patch_all()
+import gevent, signal, sys, stile_lock
+gevent.signal_handler(signal.SIGTERM, sys.exit)
+def job(_):
+    signal.raise_signal(signal.SIGTERM)
+    gevent.sleep(30)
+stile_lock.Client(sys.argv[1], retry_for=60).run_once("job", 3600, job)
+sys.exit("the program has gone on")
+"""
+    run(program, stile_node)

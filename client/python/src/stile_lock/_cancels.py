@@ -13,10 +13,10 @@ from ._private import require, unsupported
 GROUPS_FORGET = sys.version_info < (3, 13)
 
 
-class Cancellable(Generator[Any, Any, None]):
+class Cancellable(Generator[Any, Any, object]):
     """Awaits a coroutine in the present task, and counts the cancellations that are still in force."""
 
-    def __init__(self, job: Coroutine[Any, Any, None]) -> None:
+    def __init__(self, job: Coroutine[Any, Any, object]) -> None:
         self.cr_await = job  # as in a coroutine, for those who follow what a task waits for
         self._before = _cancelling()
         self._groups: set[asyncio.TaskGroup] = set()  # each has left one cancellation of its own behind

@@ -55,7 +55,7 @@ from ._machine.several import AcquireAll
 from ._once import OnceResult
 from ._skip import SkipIfBusy, SkippingWait, skipping_wait
 from ._unused import Unused
-from ._work import Unfinished, check_result, check_synchronous
+from ._work import Unfinished, check_items, check_result, check_synchronous
 
 F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
@@ -82,14 +82,15 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
     raise for_caller(call.error)
 
 
-def run(work: Callable[[Lock], object], lock: Lock) -> None:
-    """Runs the work of once, lead or run_if_free to its end."""
+def run(work: Callable[[Lock], object], lock: Lock) -> object:
+    """Runs the work of once, lead or run_if_free to its end, and returns its result."""
     result = work(lock)
     while isinstance(result, concurrent.futures.Future):
         result = result.result()
     if asyncio.isfuture(result):
         raise Unfinished(f"{work!r} returned a task of asyncio, for which Client can't wait: use AsyncClient")
     check_result(work, result, awaited=False)
+    return result
 
 
 class Loss:
@@ -811,7 +812,8 @@ class Client(BaseClient):
         that releases its own lock is not recorded either, which is logged.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
-        sys.exit(0) does not count as done, so call a command of click with standalone_mode=False, and raise an
+        The call raises TypeError if the work returns a list, tuple or set with a future that has not finished, and
+        RuntimeError if it calls sys.exit(0). So call a command of click with standalone_mode=False, and raise an
         exception if that returns a status other than 0.
         """
         check_synchronous(work)
@@ -831,7 +833,7 @@ class Client(BaseClient):
             lock._fast = False
             with Job(key, call, lock) as job, lock:
                 lock._watched = ()  # after a failure, the next try would wait for its own transaction
-                run(work, lock)
+                check_items(work, run(work, lock), awaited=False)
                 if last := job.succeeded():
                     lock._keep(last, last=True)
         else:

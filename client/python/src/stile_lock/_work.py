@@ -13,6 +13,7 @@ import itertools
 import sys
 import warnings
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from types import CoroutineType
 from typing import Any
 
 from ._frameworks.method_decorator import is_dummy
@@ -86,13 +87,33 @@ def check_result(func: Callable[..., object], result: object, awaited: bool) -> 
     raise Unfinished(f"{name_of(func)} returned {kind}, which would run after the release: {advice}")
 
 
-def is_unfired_deferred(result: object) -> bool:
+def check_items(func: Callable[..., object], result: object, awaited: bool) -> None:
+    """Refuses a job's list of work that has not finished, and may fail after the record is written (SPEC.md 13.23)."""
+    if not isinstance(result, (list, tuple, set, frozenset)):
+        return
+    if any(map(_is_unfinished, result)):
+        wait = "await asyncio.gather(*futures)" if awaited else "[future.result() for future in futures]"
+        raise Unfinished(
+            f"{name_of(func)} returned a {type(result).__name__} with a future or a coroutine that has not finished, "
+            f"so the job is not recorded: wait for all of them inside the job, as with `return {wait}`"
+        )
+
+
+def _is_unfinished(item: Any) -> bool:
+    kind = type(item)  # isinstance would evaluate a lazy object
+    if issubclass(kind, FUTURES):
+        return not item.done()
+    if kind is CoroutineType:
+        return inspect.getcoroutinestate(item) != inspect.CORO_CLOSED
+    return is_unfired_deferred(item)
+
+
+def is_unfired_deferred(result: Any) -> bool:
     """A Deferred of Twisted is paused while one of its callbacks waits for another Deferred."""
     deferred = getattr(sys.modules.get("twisted.internet.defer"), "Deferred", None)
     if deferred is None or not issubclass(type(result), deferred):
         return False
-    state: Any = result
-    return bool(state.paused or not state.called)
+    return bool(result.paused or not result.called)
 
 
 def _warn_of_map(func: Callable[..., object], result: object) -> None:
