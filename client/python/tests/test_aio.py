@@ -279,3 +279,19 @@ def test_two_tasks_cannot_share_one_block(run: Run) -> None:
         await enter()
 
     run(test)
+
+
+def test_a_loss_is_logged_if_the_block_turns_its_cancellation_into_an_error(
+    stile_node: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks, locks.lock("door") as lock:
+            lock._driver.post(lambda machine, now: lock._grant.end("in this test"))
+            try:
+                await asyncio.sleep(60)
+            finally:
+                raise OSError("the upload was cut off")
+
+    with pytest.raises(OSError, match="cut off"):
+        asyncio.run(main())
+    assert any("lock 'door' was lost: in this test" in message for message in caplog.messages)
