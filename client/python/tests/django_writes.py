@@ -17,6 +17,7 @@ import time
 import types
 import unittest
 from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
@@ -183,6 +184,30 @@ class WithCommits(unittest.TestCase):
             thread.join()
             assert tries == [None]
         assert at_release == [3, 3]
+
+    def test_a_key_that_is_in_use_is_not_given_again(self) -> None:
+        @locks.locked("a", skip_if_busy=True)
+        def saves() -> bool:
+            write()
+            assert saves() is None, "as in a handler of post_save"
+            return True
+
+        @locks.locked("b", wait=30)
+        def starts(previous: Future[None] | None) -> Future[None]:
+            assert previous is None or previous.done()
+            write()
+            return pool.submit(time.sleep, 0.05)
+
+        with ThreadPoolExecutor() as pool, transaction.atomic():
+            assert saves()
+            assert saves()
+            starts(starts(starts(None))).result()
+            with locks.lock_all(["c", "d"]):
+                write()
+            with locks.lock("c", wait=0), locks.lock("d", wait=0), pytest.raises(stile.NotGranted, match="in use"):
+                locks.acquire_all(["c"], wait=0.02)
+            assert all(map(is_held, "abcd"))
+        assert at_release == [6] * 4
 
     def test_a_late_commit_fails(self) -> None:
         ways_out = r"lock 'a' was lost: .* 60 s later.*hold_until_commit.*release\(\)"

@@ -477,7 +477,7 @@ class Client(BaseClient):
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
         attempt.until_served = isinstance(wait, SkippingWait)
-        if not leads and (outer := held_by_transaction(driver, data, share)):
+        if not leads and (outer := held_by_transaction(driver, data, share, wait_ms)):
             return Lock._reenter({data: key}, {data: outer}, loss)
         hook = self._hook
         began = monotonic() if hook else 0.0
@@ -602,7 +602,7 @@ class Client(BaseClient):
         named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
         permits, data, limit = to_share(share, shared), to_value(value), self._limit(max_hold)
         driver = self._drive()
-        outers = {key: outer for key in named if (outer := held_by_transaction(driver, key, permits))}
+        outers = {key: outer for key in named if (outer := held_by_transaction(driver, key, permits, wait_ms))}
         missing = {key: name for key, name in named.items() if key not in outers}
         if not missing:
             return LockSet._reenter(named, outers, Loss())

@@ -6,7 +6,7 @@ import functools
 import logging
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from ._base import RELEASE_WAIT, BaseClient, Detached
@@ -17,7 +17,7 @@ from ._driver.loan import Releasing
 from ._driver.runtime import Waiter, monotonic
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
 from ._events import Event
-from ._frameworks.reentry import Reentries, note, note_in_any_context, noted_locks
+from ._frameworks.reentry import Reentries, note, note_in_any_context, noted_locks, wait_while
 from ._frameworks.span import Span
 from ._frameworks.transaction import Enclosing, Transaction, transaction_of
 from ._machine import wire
@@ -139,8 +139,7 @@ class BaseHold(Guarded):
 
     def _check_same_transaction(self, transaction: Transaction) -> None:
         for outer in self._outers:
-            was_asked = any(not known.is_implicit for known in list(outer._transactions))
-            if was_asked and not outer._belongs_to(transaction):
+            if outer._was_asked_to_hold() and not outer._belongs_to(transaction):
                 raise NotGranted(
                     f"{outer._name} is held until the commit of another session or connection, which this thread or "
                     "task has left open: end that transaction first"
@@ -164,6 +163,18 @@ class BaseHold(Guarded):
         postponed = any(span.watched for span in self._spans)
         return any(t.is_open() or (t.begins_by_itself and not postponed) for t in list(self._transactions))
 
+    def _is_in_use(self, key: bytes) -> bool:
+        """Without hold_until_commit, a key is not reentrant: a later block or a future keeps the next acquire out."""
+        if self._was_asked_to_hold() or not self.held:
+            return False
+        futures = (span for span in self._spans if not isinstance(span, (Transaction, Reentries)))
+        if any(span.watched and not span.over for span in futures):
+            return True
+        return self._reentries is not None and self._reentries.use(key)
+
+    def _was_asked_to_hold(self) -> bool:
+        return any(not known.is_implicit for known in list(self._transactions))
+
     @classmethod
     def _reenter(cls, keys: dict[bytes, str | bytes], outers: dict[bytes, BaseHold], loss: Any) -> Self:
         """Returns a lock that uses the grants of the outer locks, and keeps these from being released."""
@@ -174,20 +185,20 @@ class BaseHold(Guarded):
         lock._leases = [grant for outer in owners for grant in outer._leases]
         try:
             for outer in owners:
-                outer._add_reentry(loss.notify)
+                outer._add_reentry(loss.notify, keys)
             lock._check_held()
         except BaseException:
             lock._leave_outers()
             raise
         return lock
 
-    def _add_reentry(self, on_lost: Callable[[], None]) -> None:
+    def _add_reentry(self, on_lost: Callable[[], None], keys: Collection[bytes]) -> None:
         if self._reentries is None:
             self._reentries = Reentries()
             self._spans += (self._reentries,)
             self._loss.also = self._reentries.notify_lost
         self._reentries.over = False
-        self._reentries.losses[on_lost] = None
+        self._reentries.losses[on_lost] = keys
         if self._commit_by is not None:
             self._postpone()  # the limit does not apply while the lock is in use
 
@@ -389,8 +400,8 @@ def _limit_commit(grant: Grant, until: float, machine: Machine, now: float) -> N
     grant.limit_commit(until)
 
 
-def held_by_transaction(driver: Driver, key: bytes, share: int) -> BaseHold | None:
-    """Returns the lock with which the caller's open transaction holds the key. share is as on the wire."""
+def held_by_transaction(driver: Driver, key: bytes, share: int, wait_ms: int) -> BaseHold | None:
+    """Returns the lock with which the caller's open transaction holds the key. The numbers are as on the wire."""
     outer: BaseHold
     for outer in noted_locks(driver, key):
         if outer._in_transaction():
@@ -402,6 +413,7 @@ def held_by_transaction(driver: Driver, key: bytes, share: int) -> BaseHold | No
             f"this transaction shares {wire.show(key)} with more holders than it now asks for, and would wait for its "
             "own commit: acquire the stricter lock first"
         )
+    wait_while(functools.partial(outer._is_in_use, key), key, wait_ms, driver.log)
     return outer
 
 

@@ -9,13 +9,22 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import logging
+import math
 import threading
+import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
-from .._driver.runtime import this_thread
+from .._driver.log import Log
+from .._driver.runtime import monotonic, this_thread
+from .._errors import NotGranted
+from .._machine import wire
+from .._machine.long_wait import LONG_WAIT
 from .span import Span
+
+LOOK_AGAIN = 0.005
 
 
 class _Noted(NamedTuple):
@@ -58,11 +67,31 @@ def noted_locks(driver: object, key: bytes) -> tuple[Any, ...]:
     return tuple(filter(None, (in_context, _in_any_context.get((owner, driver, key)))))
 
 
+def wait_while(is_in_use: Callable[[], bool], key: bytes, wait_ms: int, log: Log) -> None:
+    """Waits in this process, because the server would not pass the key on before the caller's own commit."""
+    text = f"{wire.show(key)} is in use by a block or a future of this thread's own transaction"
+    began = monotonic()
+    within = wait_ms / 1000 if wait_ms else math.inf
+    has_warned = False
+    while is_in_use():
+        waited = monotonic() - began
+        if waited >= within:
+            raise NotGranted(text)
+        if waited >= LONG_WAIT and not has_warned:
+            has_warned = True
+            log.tell(logging.WARNING, "still waiting: %s", text)
+        time.sleep(LOOK_AGAIN)
+
+
 class Reentries(Span):
     """The later acquires that use a lock. Its release waits until the last of them is released."""
 
     def __init__(self) -> None:
-        self.losses: dict[Callable[[], None], None] = {}  # one for each acquire, to call when the lock is lost
+        # For each acquire: what to call when the lock is lost, and its keys.
+        self.losses: dict[Callable[[], None], Collection[bytes]] = {}
+
+    def use(self, key: bytes) -> bool:
+        return any(key in keys for keys in list(self.losses.values()))
 
     def is_open(self) -> bool:
         return bool(self.losses)
