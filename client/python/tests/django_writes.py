@@ -310,3 +310,7 @@ class WithoutCommits(TestCase):  # type: ignore[misc]
 
 suite = unittest.TestSuite(map(unittest.defaultTestLoader.loadTestsFromTestCase, (WithCommits, WithoutCommits)))
 assert unittest.TextTestRunner().run(suite).wasSuccessful()
+with transaction.atomic():  # as in a fixture of pytest-django that prepares the data of several tests
+    assert (
+        unittest.TextTestRunner().run(unittest.defaultTestLoader.loadTestsFromTestCase(WithoutCommits)).wasSuccessful()
+    )

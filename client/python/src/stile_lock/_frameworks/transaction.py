@@ -166,13 +166,23 @@ class Enclosing(_Django):
 
     is_implicit = True
 
+    def __init__(self, database: Any) -> None:
+        super().__init__(database)
+        # A fixture may have put an `atomic` of its own around those of the test. None of them ever commits.
+        blocks = enumerate(database.atomic_blocks, start=1)
+        self._blocks_of_test = max((count for count, block in blocks if block._from_testcase), default=0)
+
+    def is_open(self) -> bool:
+        is_back_in_test = 0 < len(self.database.atomic_blocks) <= self._blocks_of_test
+        return not is_back_in_test and super().is_open()
+
     def has_visible_end(self) -> bool:
         """In a TestCase, the program's outermost `atomic` stands for the transaction, and ends with its savepoint.
 
         Without a savepoint, as in Django's own delete(), that end calls no method of the connection.
         """
         blocks = self.database.atomic_blocks
-        own = sum(not block._from_testcase for block in blocks)
+        own = len(blocks) - self._blocks_of_test
         if own == 0:
             return False
         return own == len(blocks) or self.database.savepoint_ids[-own] is not None
