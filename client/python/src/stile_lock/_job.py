@@ -17,7 +17,8 @@ from ._machine.once import OnceCall
 NOT_RECORDED = "the job ran, but that is not recorded"
 EXITED = (
     "the job has called sys.exit(0), so it may run again. Let a job that has succeeded return. Call a command of click "
-    "with standalone_mode=False, and raise an exception if that returns a status other than 0"
+    "with standalone_mode=False, and raise an exception if that returns a status other than 0. A job that stops early "
+    "must raise an exception, or exit with another status"
 )
 
 
