@@ -126,7 +126,7 @@ type once struct {
 	warned   bool // of a clock
 	// sawOwnLock says that the holder at the last look was a lock that this client has released.
 	sawOwnLock bool
-	life       lifeSign
+	life       signOfLife
 }
 
 // planPeriod sets the end of the period when the key is granted. An aligned period is computed anew,

@@ -9,8 +9,8 @@ const (
 	extraWaitsLast = 60 * time.Second // from the call
 )
 
-// lifeSign looks for a renewal or a new grant in the answers to W.
-type lifeSign struct {
+// signOfLife looks for a renewal or a new grant in the answers to W.
+type signOfLife struct {
 	giveUpAt time.Time // zero if the user has given a wait
 	token    uint64    // of the first holder that was seen
 	mark     time.Time // only a renewal moves the end of that holder's lease beyond it
@@ -18,7 +18,7 @@ type lifeSign struct {
 }
 
 // note takes the answer to a W that was sent at asked.
-func (s *lifeSign) note(h *Holder, asked time.Time) {
+func (s *signOfLife) note(h *Holder, asked time.Time) {
 	if s.token == 0 {
 		s.token = h.Token
 		// A renewal adds a third of the lease, and a failover adds less.
@@ -28,7 +28,7 @@ func (s *lifeSign) note(h *Holder, asked time.Time) {
 }
 
 // nextWait returns the next extra wait, if the key is not busy yet.
-func (s *lifeSign) nextWait() (wait time.Duration, waits bool) {
+func (s *signOfLife) nextWait() (wait time.Duration, waits bool) {
 	wait = min(extraWait, time.Until(s.giveUpAt))
 	return wait, !s.isSeen && wait >= time.Millisecond
 }

@@ -60,7 +60,7 @@ func TestOneWaiterTakesOverFromADeadHolder(t *testing.T) {
 
 func TestAFailoverIsNoSignOfLife(t *testing.T) {
 	virtual(t, func(*world) {
-		life := lifeSign{giveUpAt: time.Now().Add(time.Minute)}
+		life := signOfLife{giveUpAt: time.Now().Add(time.Minute)}
 		life.note(&Holder{Token: 7, Left: 20 * time.Second}, time.Now())
 		time.Sleep(5 * time.Second)
 		life.note(&Holder{Token: 7, Left: 19 * time.Second}, time.Now())
