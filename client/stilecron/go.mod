@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	github.com/stile-lock/stile/client v0.0.0-20270105171753-75c0f6d1087f
+	github.com/stile-lock/stile/client v0.0.0-20270105220211-ffb8ddaf405c
 	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 )
 

@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20270105171753-75c0f6d1087f // indirect
+require github.com/stile-lock/stile/client v0.0.0-20270105220211-ffb8ddaf405c // indirect
