@@ -178,7 +178,7 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
 
     @C-13.23-skipped @value @must
     Scenario: The record of this period skips the job, and says who ran it
-      Given each server answers each W with "W KEY 77 30 1 =once~`until=2099-01-01T00:00:00.000Z~`at=1999-01-01T00:00:00.000Z~`by=backup@host:17~`more=1"
+      Given each server answers each W with "W KEY 77 30 1 =once~`until=2099-01-01T00:00:00.000Z~`at=2098-12-31T23:59:30.000Z~`by=backup@host:17~`more=1"
       And the client is connected to servers 1 and 2
       When Ann runs door once per 60 s
       Then Ann is told of skipped by backup@host:17

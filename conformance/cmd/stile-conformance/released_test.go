@@ -32,6 +32,7 @@ var digests = map[string]string{
 	"1.13.0": "31ea6f77a29dfac911e096ad7670927e2ce2dc0b53995c459b6b3f59cd4c7f64",
 	"1.14.0": "85480ae549f94c75444d5a8794bcaa0b3c57d2d33844acfb2a85483fd636450e",
 	"1.15.0": "a006e3adc1d18fdeedcafbec84e14b153570820a06c4eac806dd523783ed4b07",
+	"1.16.0": "df25914815f229f66a594c5a203187b87b485a42734c09ca1c7e6b0f290fce3f",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
