@@ -10,7 +10,7 @@
   <artifactId>stile-test-support</artifactId>
 
   <name>Stile test support</name>
-  <description>Makes certificates, delays connections and reads the manual for the tests of the other modules. Not published.</description>
+  <description>Makes certificates, delays connections, fills pools and reads the manual for the tests of the other modules. Not published.</description>
 
   <properties>
     <maven.deploy.skip>true</maven.deploy.skip>

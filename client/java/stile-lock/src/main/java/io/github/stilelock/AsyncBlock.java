@@ -3,11 +3,10 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.driver.Driver;
-import java.util.concurrent.CancellationException;
+import io.github.stilelock.internal.driver.Waits;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -119,9 +118,7 @@ final class AsyncBlock<T extends @Nullable Object> {
 
   private void await(Future<?> future) {
     try {
-      future.get();
-    } catch (ExecutionException | CancellationException ignored) {
-      // The caller has the future, and learns this from it.
+      Waits.await(future, Waits.NO_LIMIT); // The caller has the future, and gets its outcome.
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return; // The work may still run, so the key is left to its lease.

@@ -1,6 +1,7 @@
 package io.github.stilelock;
 
 import io.github.stilelock.StileEvent.Kind;
+import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Log;
 import io.github.stilelock.internal.driver.Queue;
 import io.github.stilelock.internal.machine.Grant;
@@ -72,7 +73,7 @@ final class Hook {
 
     void lost() {
       if (!ended.getAndSet(true)) {
-        tellLoss(grant.lossError(grant.lost().join()));
+        tellLoss(grant.lossError(Futures.getUninterruptibly(grant.lost())));
         tellEnd();
       }
     }

@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.machine.Failure;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.ReentrantLock;
@@ -61,7 +62,7 @@ final class Interrupter implements AutoCloseable {
     if (!fired) {
       return e;
     }
-    var lost = failure.chain(new LeaseLostException(loss.join(), false));
+    var lost = failure.chain(new LeaseLostException(Futures.getUninterruptibly(loss), false));
     if (lost.getCause() == null) {
       lost.initCause(e);
     } else {

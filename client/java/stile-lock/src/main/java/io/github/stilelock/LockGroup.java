@@ -84,7 +84,7 @@ public final class LockGroup implements AutoCloseable {
   }
 
   private LeaseLostException loss() {
-    return driver.failure().chain(new LeaseLostException(lost.join(), false));
+    return driver.failure().chain(new LeaseLostException(Futures.getUninterruptibly(lost), false));
   }
 
   private CompletableFuture<@Nullable Void> closeAsync() {
@@ -142,7 +142,7 @@ public final class LockGroup implements AutoCloseable {
       throw interrupter.explain(e, lost, driver.failure());
     } catch (Exception | Error e) {
       if (lost.isDone()) {
-        driver.log().lossBehind(e, lost.join());
+        driver.log().lossBehind(e, Futures.getUninterruptibly(lost));
       }
       throw e;
     }

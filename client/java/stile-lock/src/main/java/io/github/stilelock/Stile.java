@@ -777,7 +777,7 @@ public final class Stile implements AutoCloseable {
         int i = group.locks().size();
         Grant grant;
         if (i < tried.size() - 1) {
-          grant = tried.get(i).result().join();
+          grant = Futures.getUninterruptibly(tried.get(i).result());
         } else if (i < tried.size()) {
           grant = awaitUnless(group.lost, tried.get(i));
         } else {
@@ -838,9 +838,9 @@ public final class Stile implements AutoCloseable {
     try {
       Futures.get(CompletableFuture.anyOf(call.result(), lost));
       if (lost.isDone()) {
-        throw driver.failure().chain(new LeaseLostException(lost.join(), false));
+        throw driver.failure().chain(new LeaseLostException(Futures.get(lost), false));
       }
-      return call.result().join();
+      return Futures.get(call.result());
     } catch (InterruptedException | LeaseLostException | StackOverflowError e) {
       driver.abandon(call);
       throw e;

@@ -42,6 +42,14 @@ class LayoutTest {
     assertThat(uses("internal/driver", "*", API)).isEmpty();
   }
 
+  /** These waits run other tasks of a pool: SPEC.md 13.6. */
+  @Test
+  void onlyFuturesJoinsAFuture() throws IOException {
+    String waits = "java/util/concurrent/(CompletableFuture|ForkJoinTask)\\.(get|join)";
+    assertThat(uses("", "*", waits)).isEmpty();
+    assertThat(uses("internal/driver", "*", waits)).allMatch(use -> use.startsWith("Futures."));
+  }
+
   private static List<String> uses(String folder, String glob, String forbidden)
       throws IOException {
     var found = new ArrayList<String>();

@@ -8,6 +8,7 @@ import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileException;
 import io.github.stilelock.StileLock;
+import io.github.stilelock.internal.driver.Waits;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
@@ -213,7 +214,11 @@ public final class StileLockProvider implements ExtensibleLockProvider {
       boolean keepAlive = isCalledByKeepAlive();
       try {
         Duration timeout = keepAlive ? KEEP_ALIVE_TIMEOUT : FAILOVER_TIMEOUT;
-        lock.keepAsync(task.getLockAtMostFor()).get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+        CompletableFuture<?> kept = lock.keepAsync(task.getLockAtMostFor());
+        if (!Waits.await(kept, timeout.toNanos())) {
+          throw new TimeoutException();
+        }
+        kept.get();
       } catch (ExecutionException e) {
         if (e.getCause() instanceof LeaseLostException) {
           return Optional.empty();

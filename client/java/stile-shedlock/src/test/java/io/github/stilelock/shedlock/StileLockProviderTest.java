@@ -6,10 +6,13 @@ import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.Stile;
 import io.github.stilelock.internal.driver.Driver;
+import io.github.stilelock.testing.BusyPool;
 import io.github.stilelock.testing.TestServer;
 import java.lang.reflect.Field;
 import java.time.Duration;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
@@ -94,6 +97,13 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
         .unlock();
     client.close();
     assertLocked("job");
+  }
+
+  @Test
+  void extensionRunsNoOtherTaskOfAPool() throws Exception {
+    SimpleLock lock = getLockProvider().lock(lockConfig("job")).orElseThrow();
+    Callable<?> extend = () -> lock.extend(Duration.ofHours(1), Duration.ZERO).orElseThrow();
+    assertThat(BusyPool.runsOtherTask(ForkJoinPool.commonPool(), extend)).isFalse();
   }
 
   @Test

@@ -1,15 +1,13 @@
 package io.github.stilelock.spring;
 
 import io.github.stilelock.StileLock;
+import io.github.stilelock.internal.driver.Waits;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -17,7 +15,7 @@ import org.jspecify.annotations.Nullable;
  * the outermost call, so that call waits for them before its release.
  */
 final class NestedFutures {
-  private static final long CHECK_LOCK_MILLIS = 100;
+  private static final long CHECK_LOCK_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   private final List<Object> futures = new ArrayList<>();
   private long heldAt;
@@ -36,11 +34,9 @@ final class NestedFutures {
       Future<?> future = asFuture(each);
       while (each != outermostResult && !future.isDone() && mayBeHeld(lock)) {
         try {
-          future.get(CHECK_LOCK_MILLIS, TimeUnit.MILLISECONDS);
+          Waits.await(future, CHECK_LOCK_NANOS);
         } catch (InterruptedException e) {
           interrupted = true;
-        } catch (ExecutionException | CancellationException | TimeoutException ignored) {
-          // The outcome belongs to the caller that got the future.
         }
       }
     }
@@ -64,8 +60,9 @@ final class NestedFutures {
   /** A minimal stage is a Future too, but refuses all its calls. */
   static Future<?> asFuture(Object result) {
     if (result instanceof CompletionStage<?> stage) {
-      var done = new CompletableFuture<@Nullable Void>();
-      stage.whenComplete((value, error) -> done.complete(null));
+      // Unlike a CompletableFuture, this keeps nothing of a wait that has timed out.
+      var done = new FutureTask<@Nullable Void>(() -> null);
+      stage.whenComplete((value, error) -> done.run());
       return done;
     }
     return (Future<?>) result;

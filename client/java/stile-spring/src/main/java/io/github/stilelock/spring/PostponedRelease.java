@@ -4,12 +4,11 @@ import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileException;
 import io.github.stilelock.StileLock;
+import io.github.stilelock.internal.driver.Waits;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
@@ -129,9 +128,9 @@ final class PostponedRelease {
 
   private void endBlockAfter(Future<?> work) {
     try {
-      work.get();
-    } catch (ExecutionException | CancellationException | InterruptedException ignored) {
-      // The caller has the future, and nobody else has this thread.
+      Waits.await(work, Waits.NO_LIMIT);
+    } catch (InterruptedException ignored) {
+      // Nobody else has this thread.
     }
     blockEnded();
   }

@@ -8,6 +8,7 @@ import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
+import io.github.stilelock.testing.BusyPool;
 import io.github.stilelock.testing.StileTest;
 import io.github.stilelock.testing.TestServer;
 import jakarta.persistence.EntityManager;
@@ -21,8 +22,12 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executors;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.ForkJoinTask;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.SubmissionPublisher;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
@@ -307,6 +312,56 @@ class WithLockTest {
         };
     shop.withoutTransaction("nested", () -> shop.withoutTransaction("nested", inner) != null);
     assertThat(held.get().join()).isTrue();
+  }
+
+  @Test
+  void waitForTheFutureOfAReentrantCallRunsNoOtherTask() throws Exception {
+    var later = CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS, Runnable::run);
+    Callable<?> stage = () -> CompletableFuture.runAsync(() -> {}, later);
+    Callable<?> task =
+        () -> {
+          ForkJoinTask<?> work = ForkJoinTask.adapt(() -> {});
+          later.execute(work::quietlyInvoke);
+          return work;
+        };
+    Callable<?> forked = () -> ForkJoinTask.adapt(() -> {}).fork();
+    for (Callable<?> inner : List.of(stage, task, forked)) {
+      Callable<?> outer = () -> shop.withoutTransaction("nested", inner) != null;
+      Callable<?> call = () -> shop.withoutTransaction("nested", outer);
+      assertThat(BusyPool.runsOtherTask(ForkJoinPool.commonPool(), call)).isFalse();
+    }
+  }
+
+  @Test
+  void tasksOfTheCommonPoolLoseNoUpdate() throws Exception {
+    var balance = new AtomicInteger();
+    Callable<?> deposit =
+        () -> {
+          int before = balance.get();
+          Thread.sleep(1);
+          balance.set(before + 1);
+          return null;
+        };
+    List<FutureTask<?>> deposits = new ArrayList<>();
+    for (int i = 0; i < 40; i++) {
+      deposits.add(new FutureTask<>(() -> shop.withoutTransaction("account", deposit)));
+    }
+    // The first deposit starts the others, so they are in the queue of the thread with the lock.
+    Callable<?> first =
+        () -> {
+          int before = balance.get();
+          deposits.forEach(CompletableFuture::runAsync);
+          client.holder("audit"); // A task that ran during this wait would reenter the account.
+          balance.set(before + 1);
+          return null;
+        };
+    var start = new FutureTask<>(() -> shop.withoutTransaction("account", first));
+    CompletableFuture.runAsync(start);
+    start.get(60, TimeUnit.SECONDS);
+    for (FutureTask<?> each : deposits) {
+      each.get(60, TimeUnit.SECONDS);
+    }
+    assertThat(balance).hasValue(41);
   }
 
   @Test

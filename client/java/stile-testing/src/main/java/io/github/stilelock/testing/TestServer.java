@@ -1,15 +1,15 @@
 package io.github.stilelock.testing;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
 import java.io.BufferedReader;
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
@@ -199,26 +199,33 @@ public final class TestServer implements AutoCloseable {
 
   /** Ignores interrupts, or the answer would be taken for that of the next command. */
   private @Nullable String readLine() {
+    // The wait of a CompletableFuture would run other tasks of a pool, which may send commands too.
+    var line = new FutureTask<@Nullable String>(answers::readLine);
+    runAsDaemon(line);
+    long deadline = System.nanoTime() + SECONDS.toNanos(PATIENCE_SECONDS);
+    boolean interrupted = false;
     try {
-      return CompletableFuture.supplyAsync(this::blockingReadLine, TestServer::runAsDaemon)
-          .orTimeout(PATIENCE_SECONDS, SECONDS)
-          .join();
-    } catch (CompletionException e) {
-      process.destroyForcibly();
-      String what =
-          e.getCause() instanceof TimeoutException
-              ? "did not answer within " + PATIENCE_SECONDS + " seconds"
-              : "closed its output";
-      throw new IllegalStateException(program + " " + what + ", and was killed", e.getCause());
+      while (true) {
+        try {
+          return line.get(deadline - System.nanoTime(), NANOSECONDS);
+        } catch (InterruptedException e) {
+          interrupted = true;
+        }
+      }
+    } catch (TimeoutException e) {
+      throw killed("did not answer within " + PATIENCE_SECONDS + " seconds", e);
+    } catch (ExecutionException e) {
+      throw killed("closed its output", e.getCause());
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
     }
   }
 
-  private @Nullable String blockingReadLine() {
-    try {
-      return answers.readLine();
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
+  private IllegalStateException killed(String reason, Throwable cause) {
+    process.destroyForcibly();
+    return new IllegalStateException(program + " " + reason + ", and was killed", cause);
   }
 
   private static void runAsDaemon(Runnable task) {

@@ -36,7 +36,6 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
@@ -111,7 +110,7 @@ public final class Driver {
       var driver = new Driver(settings, dialer, log, events);
       driver.machine.onReconnect = onReconnect;
       driver.startThreads();
-      driver.machine.started.join();
+      Futures.getUninterruptibly(driver.machine.started);
       return driver;
     } catch (IOException e) {
       throw new UncheckedIOException("cannot open a selector", e);
@@ -180,7 +179,7 @@ public final class Driver {
 
   /** Waits until the client is closed or has failed, and returns false if the time ends first. */
   public boolean awaitEnd(Duration timeout) throws InterruptedException {
-    return ended.await(timeout.toNanos(), TimeUnit.NANOSECONDS);
+    return Waits.await(ended, timeout.toNanos());
   }
 
   public Log log() {
@@ -315,7 +314,7 @@ public final class Driver {
     Delivery release = Delivery.ofToken(machine, key, Long.toUnsignedString(token));
     var own = new CompletableFuture<@Nullable Grant>();
     execute(now -> Release.byToken(release, own, now));
-    Grant grant = own.join();
+    Grant grant = Futures.getUninterruptibly(own);
     if (grant != null) {
       try {
         Handle.interruptBlock(grant); // A worker might do that only after the write.
@@ -333,7 +332,7 @@ public final class Driver {
   public void close() {
     ended.countDown();
     execute(this::startClosing);
-    closingEnded.join();
+    Futures.getUninterruptibly(closingEnded);
     awaitQueues(queues);
   }
 

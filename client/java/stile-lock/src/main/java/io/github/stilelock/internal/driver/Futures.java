@@ -3,9 +3,6 @@ package io.github.stilelock.internal.driver;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /** Waits for the driver's futures, and throws their exceptions with the caller's stack trace. */
@@ -14,38 +11,37 @@ public final class Futures {
 
   public static <T extends @Nullable Object> T get(CompletableFuture<T> future)
       throws InterruptedException {
-    try {
-      return future.get();
-    } catch (ExecutionException e) {
-      throw unwrap(e);
-    }
+    Waits.await(future, Waits.NO_LIMIT);
+    return resultOf(future);
   }
 
   public static <T extends @Nullable Object> T getUninterruptibly(CompletableFuture<T> future) {
-    try {
-      return future.join();
-    } catch (CompletionException e) {
-      throw unwrap(e);
-    }
+    awaitUninterruptibly(future, Waits.NO_LIMIT);
+    return resultOf(future);
   }
 
   /** Returns whether the future completed in time. */
   public static boolean awaitUninterruptibly(CompletableFuture<?> future, Duration timeout) {
-    long deadline = System.nanoTime() + timeout.toNanos();
+    boolean isDone = awaitUninterruptibly(future, timeout.toNanos());
+    if (isDone) {
+      resultOf(future);
+    }
+    return isDone;
+  }
+
+  private static boolean awaitUninterruptibly(CompletableFuture<?> future, long nanos) {
+    long start = System.nanoTime();
+    long left = nanos;
     boolean interrupted = false;
     try {
       while (true) {
         try {
-          future.get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
-          return true;
+          return Waits.await(future, left);
         } catch (InterruptedException e) {
           interrupted = true;
+          left = nanos == Waits.NO_LIMIT ? nanos : nanos - (System.nanoTime() - start);
         }
       }
-    } catch (ExecutionException e) {
-      throw unwrap(e);
-    } catch (TimeoutException e) {
-      return false;
     } finally {
       if (interrupted) {
         Thread.currentThread().interrupt();
@@ -53,7 +49,15 @@ public final class Futures {
     }
   }
 
-  private static RuntimeException unwrap(Exception wrapper) {
-    return (RuntimeException) wrapper.getCause().fillInStackTrace();
+  /** The future must be done. */
+  private static <T extends @Nullable Object> T resultOf(CompletableFuture<T> future) {
+    try {
+      return future.join();
+    } catch (CompletionException e) {
+      if (e.getCause() instanceof Error error) {
+        throw error;
+      }
+      throw (RuntimeException) e.getCause().fillInStackTrace();
+    }
   }
 }

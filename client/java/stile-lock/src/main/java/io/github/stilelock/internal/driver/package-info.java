@@ -4,7 +4,8 @@
  *
  * <ul>
  *   <li>{@code Driver}: the I/O thread, the way into the machine, and closing (13.31)
- *   <li>{@code Futures}: the wait of a caller
+ *   <li>{@code Futures}: the result of a call, for a caller that waits
+ *   <li>{@code Waits}: a wait that runs no other task of a pool (13.6)
  *   <li>{@code Stack}: keeps a caller's stack overflow out of the machine (13.34)
  *   <li>{@code Completions}: the results of a step, until they have reached their callers
  *   <li>{@code Breakdown}: tells all holders and calls that the client has failed (13.34)
