@@ -48,17 +48,30 @@ final class AsyncBlock<T extends @Nullable Object> {
       Consumer<@Nullable Object> checkValue) {
     var result = new CompletableFuture<T>();
     result.whenComplete((value, error) -> acquire.cancel(false));
-    // Without an executor, the caller or the thread that cancels could come to run the work.
-    acquire.whenCompleteAsync(
+    acquire.whenComplete(
         (lock, error) -> {
-          if (error == null) {
-            new AsyncBlock<>(result, driver, lock::closeAsync, checkValue).run(lock, work);
-          } else {
-            result.completeExceptionally(error);
+          if (error != null) {
+            completeOnWorker(driver, () -> result.completeExceptionally(error));
+            return;
           }
-        },
-        driver.workers());
+          try {
+            var block = new AsyncBlock<>(result, driver, lock::closeAsync, checkValue);
+            // Without an executor, the caller could come to run the work.
+            driver.workers().execute(() -> block.run(lock, work));
+          } catch (Throwable noThread) {
+            lock.startRelease();
+            driver.completeWithoutWorker(() -> result.completeExceptionally(noThread));
+          }
+        });
     return result;
+  }
+
+  private static void completeOnWorker(Driver driver, Runnable completion) {
+    try {
+      driver.workers().execute(completion);
+    } catch (Throwable noThread) {
+      driver.completeWithoutWorker(completion);
+    }
   }
 
   private void run(StileLock lock, Function<StileLock, ? extends CompletionStage<T>> work) {
@@ -101,7 +114,7 @@ final class AsyncBlock<T extends @Nullable Object> {
     if (future instanceof CompletionStage<?> stage) {
       stage.whenComplete(block::end);
     } else {
-      driver.workers().execute(() -> block.await((Future<?>) future));
+      block.awaitOnWorker((Future<?>) future);
     }
     return replaceable ? (F) block.result : future;
   }
@@ -114,6 +127,14 @@ final class AsyncBlock<T extends @Nullable Object> {
             work.cancel(true);
           }
         });
+  }
+
+  private void awaitOnWorker(Future<?> future) {
+    try {
+      driver.workers().execute(() -> await(future));
+    } catch (Throwable noThread) {
+      await(future); // The work runs, so its lock may be neither released nor left without owner.
+    }
   }
 
   private void await(Future<?> future) {
@@ -131,7 +152,7 @@ final class AsyncBlock<T extends @Nullable Object> {
         .get()
         .whenCompleteAsync(
             (none, closeError) -> complete(value, unwrap(error), unwrap(closeError)),
-            driver.workers());
+            completion -> completeOnWorker(driver, completion));
   }
 
   /** As in a blocking call, the work's own exception wins. */

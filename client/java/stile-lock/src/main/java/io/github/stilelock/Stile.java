@@ -15,6 +15,7 @@ import io.github.stilelock.internal.machine.Several;
 import io.github.stilelock.internal.machine.Terms;
 import io.github.stilelock.internal.machine.Wire;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
@@ -167,7 +168,7 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       checkInterrupt();
-      return handOut(await(driver.acquire(terms)), key, terms.share(), !terms.leads(), start);
+      return awaitLock(driver.acquire(terms), key, terms.share(), !terms.leads(), start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
@@ -177,6 +178,18 @@ public final class Stile implements AutoCloseable {
   /** Only a hook needs the clock. */
   private long startOfWait() {
     return hook == null ? 0 : driver.now();
+  }
+
+  /** Whatever fails, no request and no lock is left behind: SPEC.md 13.6. */
+  private StileLock awaitLock(
+      Seeker<Grant> call, String key, int share, boolean mayReleaseFast, long start)
+      throws InterruptedException {
+    try {
+      return handOut(Futures.get(call.result()), key, share, mayReleaseFast, start);
+    } catch (Throwable e) {
+      driver.abandon(call);
+      throw e;
+    }
   }
 
   private StileLock handOut(
@@ -195,17 +208,16 @@ public final class Stile implements AutoCloseable {
     return lock;
   }
 
-  private void reportFailure(String key, long start, Exception error) {
-    if (hook != null) {
-      hook.failed(key, driver.now() - start, error);
+  private void reportFailure(String key, long start, Throwable error) {
+    if (hook != null && error instanceof Exception exception) {
+      hook.failed(key, driver.now() - start, exception);
     }
   }
 
   private <T> T await(Seeker<T> call) throws InterruptedException {
     try {
       return Futures.get(call.result());
-    } catch (InterruptedException | StackOverflowError e) {
-      // A virtual thread needs more stack to wait than the call has checked for.
+    } catch (Throwable e) {
       driver.abandon(call);
       throw e;
     }
@@ -215,18 +227,17 @@ public final class Stile implements AutoCloseable {
     Terms terms = options.terms(key);
     long start = startOfWait();
     try {
-      Grant grant = awaitUninterruptibly(driver.acquire(terms));
-      return handOut(grant, key, terms.share(), true, start);
+      return awaitLockUninterruptibly(driver.acquire(terms), key, terms.share(), start);
     } catch (RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
     }
   }
 
-  private Grant awaitUninterruptibly(Acquire call) {
+  private StileLock awaitLockUninterruptibly(Acquire call, String key, int share, long start) {
     try {
-      return Futures.getUninterruptibly(call.result());
-    } catch (StackOverflowError e) {
+      return handOut(Futures.getUninterruptibly(call.result()), key, share, true, start);
+    } catch (Throwable e) {
       driver.abandon(call);
       throw e;
     }
@@ -250,8 +261,8 @@ public final class Stile implements AutoCloseable {
    */
   public CompletableFuture<StileLock> acquireAsync(String key, LockOptions options) {
     long start = startOfWait();
-    Acquire call = driver.acquire(options.terms(key));
     var future = new CompletableFuture<StileLock>();
+    Acquire call = driver.acquire(options.terms(key));
     future.whenComplete(
         (lock, error) -> {
           if (!call.result().isDone()) {
@@ -260,23 +271,19 @@ public final class Stile implements AutoCloseable {
         });
     BiConsumer<Grant, @Nullable Throwable> deliver =
         (grant, error) -> {
-          if (error != null) {
-            reportFailure(key, start, (Exception) error);
-            future.completeExceptionally(error);
+          StileLock lock;
+          try {
+            if (error != null) {
+              reportFailure(key, start, error);
+              future.completeExceptionally(error);
+              return;
+            }
+            lock = newLock(grant, key, options.share(), true, start);
+            writeWarning(grant, lock, future);
+          } catch (Throwable e) {
+            driver.abandon(call);
+            future.completeExceptionally(e);
             return;
-          }
-          StileLock lock = newLock(grant, key, options.share(), true, start);
-          String warning = grant.takeWarning();
-          if (warning != null) {
-            // The caller may give up while the log blocks.
-            future.whenCompleteAsync(
-                (taken, gaveUp) -> {
-                  if (taken != lock) {
-                    lock.startRelease();
-                  }
-                },
-                driver.workers());
-            driver.log().warn(warning);
           }
           if (!future.complete(lock)) {
             lock.startRelease();
@@ -291,11 +298,31 @@ public final class Stile implements AutoCloseable {
                   var cancel = new CancellationException("the caller gave up");
                   hook.failedInBackground(key, driver.now() - start, cancel);
                 }
-              } else {
+                return;
+              }
+              try {
                 driver.workers().execute(() -> deliver.accept(grant, error));
+              } catch (Throwable noThread) {
+                driver.abandon(call);
+                driver.completeWithoutWorker(() -> future.completeExceptionally(noThread));
               }
             });
     return future;
+  }
+
+  private void writeWarning(Grant grant, StileLock lock, CompletableFuture<StileLock> future) {
+    String warning = grant.takeWarning();
+    if (warning != null) {
+      // The caller may give up while the log blocks.
+      future.whenCompleteAsync(
+          (taken, gaveUp) -> {
+            if (taken != lock) {
+              lock.startRelease();
+            }
+          },
+          driver.workers());
+      driver.log().warn(warning);
+    }
   }
 
   /**
@@ -365,7 +392,7 @@ public final class Stile implements AutoCloseable {
     try {
       checkInterrupt();
       Grant claim = claim(terms, token);
-      return handOut(await(driver.resume(terms, token, claim)), key, terms.share(), true, start);
+      return awaitLock(driver.resume(terms, token, claim), key, terms.share(), true, start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
@@ -701,11 +728,15 @@ public final class Stile implements AutoCloseable {
     options.checkLimitsHolders("runOnce");
     Once once = driver.once(options.blockTerms(key), every.period, new RealTime(driver));
     long start = startOfWait();
+    var job = new OnceJob<>(driver, once, work);
     OnceResult notHere;
+    StileLock lock;
     try {
       checkInterrupt();
       notHere = once.claim();
-    } catch (InterruptedException | RuntimeException e) {
+      lock = notHere == null ? handOut(once.grant(), key, options.share(), false, start) : null;
+    } catch (Throwable e) {
+      once.giveBack();
       reportFailure(key, start, e);
       throw e;
     }
@@ -716,8 +747,7 @@ public final class Stile implements AutoCloseable {
       }
       return notHere;
     }
-    handOut(once.grant(), key, options.share(), false, start)
-        .runAndClose(new OnceJob<>(driver, once, work));
+    lock.runAndClose(job);
     return new OnceResult.Ran();
   }
 
@@ -771,31 +801,41 @@ public final class Stile implements AutoCloseable {
     List<String> ordered = List.copyOf(byBytes.values());
     long start = driver.now();
     var group = new LockGroup(driver);
+    var calls = new ArrayList<Acquire>(ordered.size());
     try {
-      List<Acquire> tried = ordered.size() > 1 ? tryAll(ordered, options, inBlock) : List.of();
+      if (ordered.size() > 1) {
+        tryAll(ordered, options, inBlock, calls);
+      }
       for (String key : ordered) {
         int i = group.locks().size();
-        Grant grant;
-        if (i < tried.size() - 1) {
-          grant = Futures.getUninterruptibly(tried.get(i).result());
-        } else if (i < tried.size()) {
-          grant = awaitUnless(group.lost, tried.get(i));
-        } else {
+        if (i == calls.size()) {
           checkInterrupt();
           Terms terms = options.renewedTerms(key, inBlock);
-          grant = awaitUnless(group.lost, driver.acquire(i == 0 ? terms : rest(terms, start)));
+          calls.add(driver.acquire(i == 0 ? terms : rest(terms, start)));
         }
+        Acquire call = calls.get(i);
+        boolean isGranted = i < calls.size() - 1;
+        Grant grant = isGranted ? Futures.get(call.result()) : awaitUnless(group.lost, call);
         group.add(new StileLock(driver, grant, key, options.share(), setup.fastRelease()));
       }
-    } catch (InterruptedException | RuntimeException e) {
+      handOut(group, options, start);
+      return group;
+    } catch (Throwable e) {
+      int taken = group.locks().size();
+      calls.subList(taken, calls.size()).forEach(driver::abandon);
       try {
         group.close(false);
       } catch (StileException notReleased) {
         e.addSuppressed(notReleased);
       }
-      reportFailure(ordered.get(group.locks().size()), start, e);
+      if (taken < ordered.size()) {
+        reportFailure(ordered.get(taken), start, e);
+      }
       throw e;
     }
+  }
+
+  private void handOut(LockGroup group, LockOptions options, long start) {
     if (hook != null) {
       long waited = driver.now() - start;
       group.locks().values().forEach(lock -> lock.reportTo(hook, waited));
@@ -805,17 +845,17 @@ public final class Stile implements AutoCloseable {
     } else {
       group.locks().values().forEach(StileLock::stopRenewing); // That queues their warnings.
     }
-    return group;
   }
 
-  private List<Acquire> tryAll(List<String> keys, LockOptions options, boolean inBlock)
+  /** Adds the acquires that stand to the calls. All of them but the last are granted. */
+  private void tryAll(List<String> keys, LockOptions options, boolean inBlock, List<Acquire> calls)
       throws InterruptedException {
     checkInterrupt();
     Several batch =
         driver.tryAll(keys.stream().map(key -> options.renewedTerms(key, inBlock)).toList());
     try {
-      return Futures.get(batch.result());
-    } catch (InterruptedException | StackOverflowError e) {
+      calls.addAll(Futures.get(batch.result()));
+    } catch (Throwable e) {
       driver.abandon(batch);
       throw e;
     }
@@ -835,16 +875,11 @@ public final class Stile implements AutoCloseable {
 
   private Grant awaitUnless(CompletableFuture<String> lost, Acquire call)
       throws InterruptedException {
-    try {
-      Futures.get(CompletableFuture.anyOf(call.result(), lost));
-      if (lost.isDone()) {
-        throw driver.failure().chain(new LeaseLostException(Futures.get(lost), false));
-      }
-      return Futures.get(call.result());
-    } catch (InterruptedException | LeaseLostException | StackOverflowError e) {
-      driver.abandon(call);
-      throw e;
+    Futures.get(CompletableFuture.anyOf(call.result(), lost));
+    if (lost.isDone()) {
+      throw driver.failure().chain(new LeaseLostException(Futures.get(lost), false));
     }
+    return Futures.get(call.result());
   }
 
   /** Like {@link #callLocked(String, LockOptions, LockedCallable)}, with {@link #acquireAll}. */

@@ -77,21 +77,27 @@ public final class StileLockProvider implements ExtensibleLockProvider {
   public Optional<SimpleLock> lock(LockConfiguration task) {
     long start = System.nanoTime();
     try {
-      Optional<StileLock> lock = acquireIfFree(task, start);
-      if (lock.isPresent() && isCutShort(lock.get(), task, start)) {
-        lock.get().close();
-        throw tooLong(lock.get(), task);
+      return acquireIfFree(task, start).map(lock -> handOut(lock, task, start));
+    } catch (StileException | IllegalArgumentException | InterruptedException e) {
+      throw failure("lock", task, e);
+    }
+  }
+
+  private SimpleLock handOut(StileLock lock, LockConfiguration task, long start) {
+    try {
+      if (isCutShort(lock, task, start)) {
+        throw tooLong(lock, task);
       }
-      if (lock.isPresent() && isTooLateForKeepAlive(task)) {
-        lock.get().close();
+      if (isTooLateForKeepAlive(task)) {
         throw new LockException(
             ("cannot lock \"%s\": a server answered only after a third of lockAtMostFor,"
                     + " so the KeepAliveLockProvider might not extend the lock")
                 .formatted(task.getName()));
       }
-      return lock.map(held -> new TaskLock(held, startingNow(task)));
-    } catch (StileException | IllegalArgumentException | InterruptedException e) {
-      throw failure("lock", task, e);
+      return new TaskLock(lock, startingNow(task));
+    } catch (Throwable e) {
+      lock.close();
+      throw e;
     }
   }
 

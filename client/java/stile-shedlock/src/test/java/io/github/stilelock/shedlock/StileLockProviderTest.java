@@ -107,6 +107,23 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
   }
 
   @Test
+  void errorAfterTheGrantLeavesNoLock() {
+    var error = new OutOfMemoryError("on purpose");
+    var task =
+        new LockConfiguration(ClockProvider.now(), "job", Duration.ofHours(1), Duration.ZERO) {
+          @Override
+          public Duration getLockAtMostFor() {
+            if (node.isHeld("shedlock/job")) {
+              throw error;
+            }
+            return super.getLockAtMostFor();
+          }
+        };
+    assertThatThrownBy(() -> getLockProvider().lock(task)).isSameAs(error);
+    assertUnlocked("job");
+  }
+
+  @Test
   void nameMayHaveSpaces() {
     assertThat(getLockProvider().lock(lockConfig("daily report"))).isPresent();
     assertLocked("daily%20report");

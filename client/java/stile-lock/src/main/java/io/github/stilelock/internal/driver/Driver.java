@@ -161,6 +161,14 @@ public final class Driver {
     return workers;
   }
 
+  /**
+   * Completes a user's future after the workers have refused that task. The dependent stages are
+   * the user's code, and the log's thread is the one that always exists and guards no lock.
+   */
+  public void completeWithoutWorker(Runnable completion) {
+    log.queue.execute(completion);
+  }
+
   /** Runs a step of a dial. The machine waits for its outcome, so it can't go on without one. */
   Future<?> submit(Runnable step) {
     return workers.submit(
@@ -259,8 +267,11 @@ public final class Driver {
     return result;
   }
 
+  /** Takes back a call and its grant. A call that the machine has failed has left nothing. */
   public void abandon(Seeker<?> call) {
-    execute(call::abandon);
+    if (!call.result().isCompletedExceptionally()) {
+      execute(call::abandon);
+    }
   }
 
   public CompletableFuture<@Nullable Void> keep(Grant grant, long leaseMillis) {

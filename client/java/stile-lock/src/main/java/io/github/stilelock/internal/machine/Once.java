@@ -85,6 +85,14 @@ public final class Once {
     return requireNonNull(grant);
   }
 
+  /** Releases the grant, if there is one, because the job can't begin. */
+  public void giveBack() {
+    Grant granted = grant;
+    if (granted != null) {
+      executor.accept(now -> Release.inBackground(granted, now));
+    }
+  }
+
   private @Nullable OnceResult claimByRecord(Duration wait) throws InterruptedException {
     Instant waitEnd = called.plus(wait);
     Instant extraWaitsEnd = endOfExtraWaits();
@@ -297,8 +305,10 @@ public final class Once {
     executor.accept(call::start);
     try {
       return host.await(call.result);
-    } catch (InterruptedException | StackOverflowError e) {
-      executor.accept(call::abandon);
+    } catch (Throwable e) {
+      if (!call.result.isCompletedExceptionally()) {
+        executor.accept(call::abandon);
+      }
       throw e;
     }
   }
