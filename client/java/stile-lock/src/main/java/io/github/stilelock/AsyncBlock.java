@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -81,6 +82,7 @@ final class AsyncBlock<T extends @Nullable Object> {
     }
     try {
       lock.checkHeldBeforeWork();
+      lock.workBegins(new AtomicBoolean());
       requireNonNull(work.apply(lock), "the work returned null instead of a CompletionStage")
           .whenComplete(this::end);
     } catch (Throwable e) { // Kotlin throws checked exceptions without declaring them.

@@ -130,6 +130,8 @@ public final class LockGroup implements AutoCloseable {
     try (var end = new BlockEnd(this::close);
         interrupter) {
       locks.values().forEach(StileLock::checkHeldBeforeWork);
+      var hasWarnedOfOverrun = new AtomicBoolean();
+      locks.values().forEach(lock -> lock.workBegins(hasWarnedOfOverrun));
       locks.values().forEach(lock -> lock.interruptAtLoss(interrupter));
       T value = work.call(this);
       if (!AsyncBlock.isUnfinished(value)) {

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 import org.jspecify.annotations.Nullable;
@@ -146,8 +147,14 @@ public final class LockView implements Lock {
   }
 
   private void enter(StileLock lock) {
-    lock.ownedBy(Thread.currentThread());
-    holds.get().put(key, new Hold(lock, options.share(), 1));
+    try {
+      lock.ownedBy(Thread.currentThread());
+      lock.workBegins(new AtomicBoolean());
+      holds.get().put(key, new Hold(lock, options.share(), 1));
+    } catch (Throwable e) {
+      lock.startRelease();
+      throw e;
+    }
   }
 
   /** Views are equal if they are the same lock: of one client and key, with the same share. */

@@ -461,7 +461,8 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Acquires a lock, runs work on this thread, releases the lock, and returns the work's result. If
-   * the lock is lost, the client interrupts the work, and clears that interrupt afterwards.
+   * the lock is lost, the client interrupts the work once, and clears that interrupt afterwards. If
+   * the work still runs 5 seconds later, the client logs a warning (SPEC.md 13.32).
    *
    * <p>If the result is a {@link java.util.concurrent.Future} or a {@link CompletionStage} that is
    * not done, the call returns at once, and the lock is held until that future is done. In place of

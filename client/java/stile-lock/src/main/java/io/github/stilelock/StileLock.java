@@ -6,6 +6,7 @@ import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Handle;
 import io.github.stilelock.internal.driver.Log;
+import io.github.stilelock.internal.driver.Overrun;
 import io.github.stilelock.internal.driver.Stack;
 import io.github.stilelock.internal.machine.Grant;
 import io.github.stilelock.internal.machine.Once;
@@ -46,6 +47,9 @@ public final class StileLock implements AutoCloseable {
 
   /** Set before the program gets the lock, if the client has a hook. */
   private Hook.@Nullable Hold hold;
+
+  /** Null unless the client knows of work under this lock. */
+  private volatile Overrun.@Nullable Work knownWork;
 
   StileLock(Driver driver, Grant grant, String key, int share, boolean fastRelease) {
     this.driver = driver;
@@ -149,6 +153,22 @@ public final class StileLock implements AutoCloseable {
     listen(driver.workers(), logged, /* mayRunAnywhere= */ true);
   }
 
+  /** From now on, work runs until the lock is released: SPEC.md 13.32. */
+  void workBegins(AtomicBoolean hasWarnedOfOverrun) {
+    Overrun.Work work = driver.overrun().work(grant, handle, hasWarnedOfOverrun);
+    knownWork = work;
+    listen(Runnable::run, work::lockWasLost, /* mayRunAnywhere= */ false);
+  }
+
+  /** Returns whether this call is the first that releases or detaches the lock. */
+  private boolean markReleased() {
+    Overrun.Work work = knownWork;
+    if (work != null) {
+      work.end();
+    }
+    return !released.getAndSet(true);
+  }
+
   void interruptAtLoss(Interrupter interrupter) {
     Runnable interrupt = interrupter::interrupt;
     handle.interruptWith(interrupt);
@@ -221,12 +241,12 @@ public final class StileLock implements AutoCloseable {
 
   /** Sends the record. Returns null if the lock was released or detached before. */
   @Nullable CompletableFuture<@Nullable Void> finish(Once once) {
-    return released.getAndSet(true) ? null : endHold(once::finish);
+    return markReleased() ? endHold(once::finish) : null;
   }
 
   private void end(Supplier<CompletableFuture<@Nullable Void>> call) {
     Stack.checkForRelease();
-    if (released.getAndSet(true)) {
+    if (!markReleased()) {
       return;
     }
     boolean confirmed = Futures.awaitUninterruptibly(endHold(call), RELEASE_TIMEOUT);
@@ -327,7 +347,7 @@ public final class StileLock implements AutoCloseable {
       throw new IllegalStateException(grant + " was released or detached before");
     }
     Futures.getUninterruptibly(endHold(() -> driver.detach(grant)));
-    released.set(true); // Not earlier: the release of a lost lock must still be possible.
+    markReleased(); // Not earlier: the release of a lost lock must still be possible.
     return token();
   }
 
@@ -339,7 +359,7 @@ public final class StileLock implements AutoCloseable {
   /** Returns what the caller waits for. The executor gets the command for the driver. */
   CompletableFuture<@Nullable Void> startRelease(
       boolean endOfBlock, Consumer<LongConsumer> executor) {
-    if (released.getAndSet(true)) {
+    if (!markReleased()) {
       return CompletableFuture.completedFuture(null);
     }
     if (!endOfBlock || !fastRelease) {
@@ -404,6 +424,7 @@ public final class StileLock implements AutoCloseable {
     try (var end = new BlockEnd(this::endBlock);
         interrupter) {
       checkHeldBeforeWork();
+      workBegins(new AtomicBoolean());
       interruptAtLoss(interrupter);
       T value = work.call(this);
       if (!AsyncBlock.isUnfinished(value) || released.get()) {

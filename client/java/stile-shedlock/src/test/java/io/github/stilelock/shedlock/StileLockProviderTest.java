@@ -10,8 +10,11 @@ import io.github.stilelock.testing.BusyPool;
 import io.github.stilelock.testing.TestServer;
 import java.lang.reflect.Field;
 import java.time.Duration;
+import java.util.List;
+import java.util.Queue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
@@ -121,6 +124,30 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
         };
     assertThatThrownBy(() -> getLockProvider().lock(task)).isSameAs(error);
     assertUnlocked("job");
+  }
+
+  @Test
+  void taskThatOutlastsLockAtMostForGetsAWarning() throws Exception {
+    Field driver = Stile.class.getDeclaredField("driver");
+    driver.setAccessible(true);
+    Queue<Runnable> timers = ((Driver) driver.get(client)).overrun().getQueue();
+    List<String> lines = new CopyOnWriteArrayList<>();
+    Logger logger = Logger.getLogger("io.github.stilelock");
+    logger.setFilter(line -> lines.add(line.getMessage()));
+    try {
+      var task = lockConfig("slow", Duration.ofMillis(300), Duration.ZERO);
+      SimpleLock lock = getLockProvider().lock(task).orElseThrow();
+      String warning = "\"shedlock/slow\" still runs after the loss of its lock";
+      await()
+          .until(
+              () -> {
+                timers.forEach(Runnable::run);
+                return lines.stream().anyMatch(line -> line.contains(warning));
+              });
+      lock.unlock();
+    } finally {
+      logger.setFilter(null);
+    }
   }
 
   @Test

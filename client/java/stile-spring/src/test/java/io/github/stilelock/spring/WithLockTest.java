@@ -8,6 +8,7 @@ import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
+import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.testing.BusyPool;
 import io.github.stilelock.testing.StileTest;
 import io.github.stilelock.testing.TestServer;
@@ -53,6 +54,7 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.EnableAsync;
+import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
@@ -362,6 +364,29 @@ class WithLockTest {
       each.get(60, TimeUnit.SECONDS);
     }
     assertThat(balance).hasValue(41);
+  }
+
+  @Test
+  void methodThatSwallowsItsInterruptGetsAWarning() {
+    var driver = (Driver) ReflectionTestUtils.getField(client, "driver");
+    try (var overruns = new Warnings("the work under lock \"deaf\" still runs after the loss")) {
+      Callable<?> work =
+          () -> {
+            StileLock lock = CurrentLock.get();
+            server.breakLock(lock.key());
+            lock.keepAsync(lock.lease());
+            assertThatThrownBy(() -> Thread.sleep(60_000)).isInstanceOf(InterruptedException.class);
+            await()
+                .until(
+                    () -> {
+                      driver.overrun().getQueue().forEach(Runnable::run);
+                      return overruns.lines.size() == 1;
+                    });
+            return null;
+          };
+      assertThatThrownBy(() -> shop.withoutTransaction("deaf", work))
+          .isInstanceOf(LeaseLostException.class);
+    }
   }
 
   @Test

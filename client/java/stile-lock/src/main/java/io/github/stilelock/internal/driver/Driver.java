@@ -62,6 +62,7 @@ public final class Driver {
   private final Workers workers;
   private final Breakdown breakdown;
   private final Log log;
+  private final Overrun overrun;
   private final List<Queue> queues;
   private final Thread exitHook;
   private final Selector selector;
@@ -81,6 +82,7 @@ public final class Driver {
   private Driver(Settings settings, Dialer dialer, Log log, @Nullable Queue events)
       throws IOException {
     this.log = log;
+    this.overrun = new Overrun(log);
     this.queues = events == null ? List.of(log.queue) : List.of(events, log.queue);
     // The exit waits for no event, since a hook may call System.exit to stop the work at a loss.
     this.exitHook = daemon("stile-log-exit", () -> awaitQueues(List.of(log.queue)));
@@ -192,6 +194,10 @@ public final class Driver {
 
   public Log log() {
     return log;
+  }
+
+  public Overrun overrun() {
+    return overrun;
   }
 
   public boolean isConnected() {
