@@ -15,7 +15,8 @@
 //! ```
 //!
 //! The client can't interrupt a thread. Long work must check [`Lock::is_held`] between its steps,
-//! or pause with [`Lock::blocking_sleep`].
+//! or pause with [`Lock::blocking_sleep`]. If a closure still runs 5 seconds after the loss of its
+//! lock, the client logs a warning.
 //!
 //! The lock of `run` or `run_once` ends when the closure returns. The closure must return a
 //! `Result`, so the compiler refuses one that only creates a future or an iterator:

@@ -11,6 +11,7 @@
 //! - `plaintext.rs`: no secret in clear text beyond loopback (13.35)
 //! - `log.rs`: the log and the hook (13.34)
 //! - `queue.rs`: the queue that each of these two has (13.34)
+//! - `overrun.rs`: the warning of work that outlives its lock and this task too (13.32)
 //! - `lifeline.rs`: the connections whose close proves that the process has ended (13.29)
 //! - `lifeline/connection.rs`: the lifeline to one address (4.10, 4.11)
 //! - `unless.rs`: a race of two futures
@@ -21,6 +22,7 @@ pub mod lifeline;
 #[cfg(feature = "blocking")]
 pub mod loan;
 pub mod log;
+mod overrun;
 pub mod plaintext;
 pub mod queue;
 pub mod secret;
@@ -346,6 +348,7 @@ impl Drop for Driver {
         }
         self.wake_callers();
         shared.reports.close();
+        overrun::watch_without_driver(&shared);
         _ = shared.closed.set(());
         if !is_finished {
             // The runtime has ended, so the process may exit next.

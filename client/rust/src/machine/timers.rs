@@ -44,7 +44,7 @@ impl Machine {
     /// Returns when [`tick`](Self::tick) has work to do.
     pub fn next_deadline(&self) -> Time {
         let endpoints = self.pool.endpoints.iter().map(Endpoint::due).chain([self.pool.redial_at]);
-        let logs = self.long_waits.due.min(self.warnings.due());
+        let logs = self.long_waits.due.min(self.warnings.due()).min(self.overruns.due());
         endpoints.fold(self.timers.next().min(self.grace_ends()).min(logs), Time::min)
     }
 
@@ -64,6 +64,7 @@ impl Machine {
             self.notify(owner, Event::Timer);
         }
         self.ask_about_long_waits();
+        self.warn_of_overruns(self.now);
         self.log_counts(self.now);
         self.resume_awaiting_places();
         for index in 0..self.pool.endpoints.len() {

@@ -72,7 +72,7 @@ impl Machine {
         warnings
     }
 
-    pub(super) fn log_counts(&mut self, until: Time) {
+    pub fn log_counts(&mut self, until: Time) {
         for warning in self.take_counts(until) {
             self.log(Level::Warn, warning);
         }

@@ -24,6 +24,7 @@ mod losses;
 mod mistakes;
 mod once;
 mod order;
+mod overrun;
 mod own_release;
 mod plaintext;
 mod release_token;
