@@ -30,6 +30,9 @@ pub(crate) fn describe_panic(panic: &(dyn Any + Send)) -> String {
 
 pub(crate) struct Queue {
     pid: u32,
+    /// The runtime on which the program has connected, because a hook may spawn tasks. The driver's
+    /// own runtime would run them on the thread that renews, or on a blocking caller's (SPEC.md 13.6).
+    runtime: Option<Handle>,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -47,7 +50,13 @@ struct State {
 
 impl Queue {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { pid: process::id(), state: Mutex::default(), changed: Condvar::new() })
+        let runtime = Handle::try_current().ok();
+        Arc::new(Self {
+            pid: process::id(),
+            runtime,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        })
     }
 
     /// Returns `None` in the child of a `fork`, which lacks the threads that may hold the mutex.
@@ -71,18 +80,14 @@ impl Queue {
             run_foreign(job);
             return;
         }
-        // A hook may spawn tasks.
-        let runtime = Handle::try_current().ok();
-        state.jobs.push_back(Box::new(move || {
-            let _context = runtime.as_ref().map(Handle::enter);
-            job();
-        }));
+        state.jobs.push_back(Box::new(job));
         state.pending += 1;
         self.changed.notify_all();
     }
 
     /// Runs the jobs until the queue is closed and empty.
     pub fn serve(&self) {
+        let _context = self.runtime.as_ref().map(Handle::enter);
         let mut state = self.lock();
         state.thread = Some(thread::current().id());
         loop {

@@ -2,8 +2,9 @@
 
 use std::sync::{Mutex, mpsc};
 use std::thread;
+use std::time::Duration;
 
-use stile_lock::{Builder, ErrorKind, Lock};
+use stile_lock::{Builder, ErrorKind, EventKind, Lock};
 use tokio::runtime::{self, Runtime};
 use tokio::sync::oneshot;
 
@@ -136,4 +137,22 @@ fn try_finds_a_key_free_that_was_just_dropped() {
             locks.close().await;
         });
     }
+}
+
+/// The client's own runtime runs on the thread that renews, or on that of a blocking caller.
+#[test]
+fn task_of_a_hook_runs_on_the_programs_runtime() {
+    let node = Node::start();
+    let runtime = runtime::Builder::new_multi_thread().thread_name("program").build().unwrap();
+    let (sender, threads) = mpsc::channel();
+    let builder = node.builder().on_event(move |event| {
+        if event.kind == EventKind::Loss {
+            let sender = sender.clone();
+            tokio::spawn(async move { sender.send(thread::current().name().map(String::from)) });
+        }
+    });
+    let locks = runtime.block_on(builder.connect()).unwrap();
+    let request = locks.acquire("door").max_hold(Duration::from_secs(1));
+    let _lock = runtime.block_on(request.into_future());
+    assert_eq!(threads.recv_timeout(PATIENCE).unwrap().as_deref(), Some("program"));
 }
