@@ -29,7 +29,7 @@ func (p *process) initAdmission() {
 	most := p.s.plan.limits
 	p.admit = admit.New(admit.Config{
 		MaxHeld: most.held, MaxWaiters: cmp.Or(most.waiters, plenty), MaxWatchers: cmp.Or(most.watchers, plenty), MaxConnections: 1000, MaxBehind: maxBehind,
-		DefaultLease: defaultLease, HoldFor: holdFor, Shards: shardCount, Accounts: accounts.NewRegistry(),
+		DefaultLease: defaultLease, HoldFor: holdFor, Shards: shardCount, Accounts: accounts.NewRegistry(), OnStall: p.stalled,
 	})
 	p.rules = p.s.accounts
 	if p.rules != nil {

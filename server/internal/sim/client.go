@@ -259,8 +259,7 @@ func (c *client) begin(key string) *call {
 		k.lease = s.between(50*time.Millisecond, time.Second).Truncate(time.Millisecond)
 	}
 	if !c.core {
-		c.nonces++
-		k.nonce = c.tie() + fmt.Sprintf("c%d-%d", c.id, c.nonces)
+		k.nonce = c.nextNonce()
 	}
 	if c.probe {
 		k.lease = 2 * time.Second

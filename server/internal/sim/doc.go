@@ -27,6 +27,7 @@
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
+//   - frozen.go: clients that freeze with several requests, and which ones a node must pass over
 //   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks and permits that nobody renews
 //   - merges.go: what must hold for the offers and the log lines of a merge
 //   - confirmed.go: what a new active node must have of its standbys in sync mode

@@ -38,6 +38,7 @@ func init() {
 		{"client-cut", (*Sim).faultClientCut},
 		{"client-reset", (*Sim).faultClientReset},
 		{"client-pause", (*Sim).faultClientPause},
+		{"client-freeze", (*Sim).faultClientFreeze},
 		{"hiccup", (*Sim).faultHiccup},
 		{"break", (*Sim).faultBreak},
 		{"incompatible", (*Sim).faultIncompatible},

@@ -58,9 +58,8 @@ func (s *Sim) passOn(k *call) {
 const claimMark = "#resumed-"
 
 func (c *client) claim(detached *call) {
-	c.nonces++
 	k := &call{
-		c: c, key: fmt.Sprint(detached.key, claimMark, detached.token), nonce: c.tie() + fmt.Sprintf("c%d-%d", c.id, c.nonces),
+		c: c, key: fmt.Sprint(detached.key, claimMark, detached.token), nonce: c.nextNonce(),
 		wait: time.Second, lease: detached.lease, begun: c.s.now, patience: c.s.now + 1200*time.Millisecond,
 		preferred: -1, style: keeper, resumes: detached,
 	}

@@ -53,6 +53,9 @@ const (
 	// A grant is renewed after a soft break, or beyond the max-hold of its account.
 	softBrokenIsRenewed mutant = "soft-broken-is-renewed"
 	maxHoldIgnored      mutant = "max-hold-ignored"
+	// Only one connection of a frozen client is passed over, or a client that pings is taken for frozen.
+	secondConnectionStays mutant = "second-connection-stays"
+	livelyPassedOver      mutant = "lively-passed-over"
 	// A merge never has the old grants, or always has them.
 	partialOffer mutant = "partial-offer"
 	fullOffer    mutant = "full-offer"
@@ -506,6 +509,16 @@ var patches = map[mutant]patch{
 		{"core/locktable/lease.go",
 			`g.record || g.softBroken`,
 			`g.record || g.softBroken && !mutated`},
+	}},
+	secondConnectionStays: {"", []edit{
+		{"core/admit/passover.go",
+			`passedOver += s.Table.PassOver(`,
+			`if mutated && passedOver > 0 { break }; passedOver += s.Table.PassOver(`},
+	}},
+	livelyPassedOver: {"", []edit{
+		{"core/admit/clients.go",
+			`|| !holder.isFrozen(now) {`,
+			`|| !holder.isFrozen(now) && !mutated {`},
 	}},
 	maxHoldIgnored: {"", []edit{
 		{"core/locktable/lease.go",

@@ -30,6 +30,7 @@ type session struct {
 	pending  []*request // read, and no answer made yet
 	queue    []*request // of those, the ones that the node has not looked at
 	ended    bool       // it is to be forgotten after the queue
+	silence
 }
 
 // request is a line of a client. Its number is its index among all.
@@ -59,6 +60,7 @@ type request struct {
 	rules     *accountsFile // that were in force then
 	decided   Time          // when that was
 	blocks    bool          // too many acquires of its account came behind it
+	frozen    *freeze       // nil unless it must be passed over
 }
 
 type answer struct {
@@ -170,6 +172,7 @@ func (n *node) ask(r request) *request {
 // read is called with each line that comes.
 func (p *process) read(x *session, r *request) {
 	r.taken = p.s.now
+	x.heardAt = p.Now()
 	r.line = admit.Request{
 		Request: protocol.Request{
 			Op: r.op, Key: []byte(r.key), Token: r.token, Wait: r.wait, Lease: r.lease, Nonce: []byte(r.nonce), Share: r.share, Value: []byte(r.value),
@@ -229,6 +232,7 @@ func (p *process) handle(x *session, r *request) {
 	case protocol.OpAcquire:
 		p.admitting = r
 		x.noteBlocking(r)
+		x.noteNonce(r)
 		moved = !sh.admit.Acquire(now, line)
 		sh.Settle()
 		p.admitting = nil

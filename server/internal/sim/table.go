@@ -410,11 +410,12 @@ func (sh *shard) effect(e *locktable.Effect) {
 		return
 	}
 	r := p.s.requests[e.Tag]
+	p.checkFrozen(r, e)
 	a := answer{kind: protocol.OpAcquire, token: e.Token, lease: e.Lease}
 	switch e.Kind {
 	case locktable.TimedOut:
 		a.kind = protocol.OpTimeout
-	case locktable.Refused:
+	case locktable.Refused, locktable.PassedOver:
 		a.kind, a.code = protocol.OpError, e.Code
 	case locktable.Moved:
 		a.kind, a.addr = protocol.OpMoved, p.redirect
@@ -474,6 +475,7 @@ func (p *process) drop(c *session) {
 		return
 	}
 	delete(p.sessions, c.id)
+	p.admit.Clients.Remove(c.id)
 	p.sessionList = slices.DeleteFunc(p.sessionList, func(d *session) bool { return c == d })
 	p.s.logf("n%d: drops session %d of c%d", p.n.id, c.id, c.c.id)
 	p.view.drop(c)

@@ -24,4 +24,5 @@
 //   - softbreak.go: the break that waits for the holder
 //   - lifeline.go: which connections may be lifelines, and what the exit of their process frees
 //   - resumed.go: the locks that such a process has resumed
+//   - passover.go, clients.go: the waiters of a frozen client, and which connections belong to one client
 package admit

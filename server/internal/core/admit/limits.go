@@ -22,11 +22,16 @@ type Config struct {
 	HoldFor  time.Duration // how long a request waits at its connection at most
 	Shards   int
 	Accounts *accounts.Registry // those of the settings, and those that only other nodes have
+
+	// OnStall hears of each lease that runs out while others wait, and how many requests of its holder were passed over.
+	// It is called within a call of the shard, and may be nil.
+	OnStall func(stall *locktable.Stall, passedOver int)
 }
 
 // Node is what the shards of a node share. It is safe for concurrent use, except as its methods say.
 type Node struct {
 	Config
+	Clients Clients
 
 	// While one of these is true, the node takes no further holder or waiter.
 	DiskFull, MemoryFull atomic.Bool

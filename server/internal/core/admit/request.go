@@ -37,7 +37,9 @@ type Shard struct {
 
 // NewShard returns the admission to a shard of this node, in the mode Serve.
 func (n *Node) NewShard(table *locktable.Shard) *Shard {
-	return &Shard{Table: table, Mode: contract.Serve, node: n}
+	s := &Shard{Table: table, Mode: contract.Serve, node: n}
+	table.OnStall(s.stalled)
+	return s
 }
 
 // Acquire admits an acquire, defers it or refuses it; its answer is an effect of the table. It reports false if the

@@ -55,7 +55,7 @@ func (s *Shard) RefuseWaiters(now Time, session Session, key []byte, code protoc
 	for r := s.replyOrder.youngest(session, lock); r != nil; {
 		older := r.older
 		if r.state == queued {
-			s.refuseWaiter(r, code)
+			s.refuseWaiter(r, Refused, code)
 		}
 		r = older
 	}
@@ -64,12 +64,12 @@ func (s *Shard) RefuseWaiters(now Time, session Session, key []byte, code protoc
 }
 
 // refuseWaiter ends a queued request, and forgets its nonce (SPEC.md 9.2). The caller calls grantNext.
-func (s *Shard) refuseWaiter(r *request, code protocol.Code) {
+func (s *Shard) refuseWaiter(r *request, kind Kind, code protocol.Code) {
 	id := r.id
 	if id != nil {
 		r.id = nil
 		s.recordNonce(WaiterLeft, r.lock, s.nonceOf(id))
 		s.removeRequestID(id)
 	}
-	s.endWaiter(r, Refused, code)
+	s.endWaiter(r, kind, code)
 }

@@ -19,6 +19,7 @@
 //   - lifeline.go: the grants and waiters that end after their client's process
 //   - resumed.go: who has renewed a grant last, and the end of a resumed lock after that process
 //   - owner.go: who has asked for a grant, and the waiters that lose their permission
+//   - stall.go: a lease that runs out while others wait, and the waiters of a frozen client
 //   - reply.go, replyorder.go: replies, and their order
 //   - deferred.go: requests whose reply would wait for an older one
 //   - session.go: what happens when a connection drops

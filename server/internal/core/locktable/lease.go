@@ -197,6 +197,7 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	freed, lock := s.now, s.lockOf(g)
 	if how == Expired {
 		freed = max(s.ends(g), s.reservation.until)
+		s.reportStall(g)
 	}
 	if g.softBroken && !g.record && how != Broken {
 		how, by = Broken, s.softBrokenBy[g.token]

@@ -91,7 +91,7 @@ func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch 
 	}
 	// All leave first, so that none of them is granted below.
 	for _, r := range ending {
-		s.refuseWaiter(r, protocol.CodeForbidden)
+		s.refuseWaiter(r, Refused, protocol.CodeForbidden)
 	}
 	for _, key := range keys {
 		if lock := s.peek(key); lock != nil {

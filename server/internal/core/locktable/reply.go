@@ -20,6 +20,8 @@ const (
 	Moved
 	// Seen is the reply "W key token lease holders value", in a Sighting.
 	Seen
+	// PassedOver is Refused for a waiter whose client is frozen.
+	PassedOver
 )
 
 // Effect is the reply to one acquire. Effects for the same session and key come in the
@@ -28,7 +30,7 @@ type Effect struct {
 	Session Session
 	Tag     uint64
 	Kind    Kind
-	Code    protocol.Code // if Refused
+	Code    protocol.Code // if Refused or PassedOver
 
 	// Key is valid until the next call of a method.
 	Key []byte

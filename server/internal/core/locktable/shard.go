@@ -81,6 +81,8 @@ type Shard struct {
 	merging bool // during Merge and EndMerge
 	onEnd   func(*Ending)
 	ending  Ending
+	onStall func(*Stall)
+	stall   Stall
 
 	additions    uint64
 	lastArrival  uint64

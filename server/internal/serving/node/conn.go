@@ -36,6 +36,7 @@ type conn struct {
 	turn        turn
 	delayed     bool // since the last read, a request was held back or postponed
 	hasReleased bool // likewise, a release has succeeded
+	hasNonces   bool // see noteNonce
 	// tunneled is the client that another node passes on through this connection. It gets the slot next.
 	tunneled net.Conn
 
@@ -47,6 +48,7 @@ type conn struct {
 	// that sweep uses it.
 	pendingAt locktable.Time
 
+	passedOverAt atomic.Int64               // locktable.Time; 0: never
 	lifeline     atomic.Pointer[admit.Exit] // nil: it is none
 	firstRefusal firstRefusal
 }

@@ -26,6 +26,7 @@
 //   - revoke.go: closing the connections whose secret or account was removed
 //   - lifeline.go: the connections that prove the end of a client's process
 //   - resumed.go: the name and the end of a lock that another process has resumed
+//   - stall.go: the log's line for a lease that runs out while others wait, and the connections of a frozen client
 //   - shard.go: the shards of the lock table: their locks, timers and effects
 //   - outbound.go: writing answers, and undoing grants that were not sent
 //   - commit.go, quorum.go: answers that wait for other nodes
@@ -48,7 +49,7 @@
 //   - quorumlog.go: opens the Raft log with the node's settings
 //
 // Locks are taken in this order: that of package listing, or of a stream in package cluster; of one shard, and of a
-// second only in resumed.go; of the replication log or of an outbound; and under that of an outbound, commits.mu. The
-// clock's lock may be taken under any of them, and those of package connlimit under none. No system call that can block
-// is made under these locks.
+// second only in resumed.go; of admit.Clients, of the replication log or of an outbound; and under that of an outbound,
+// commits.mu. The clock's lock may be taken under any of them, and those of package connlimit under none. No system call
+// that can block is made under these locks: stiled writes its log in the background.
 package node

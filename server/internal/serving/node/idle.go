@@ -29,7 +29,7 @@ func (n *Node) sweep() {
 		n.slots.each(func(c *conn) {
 			if !c.authorized.Load() && c.opened < now-locktable.Time(n.cfg.HelloTimeout) {
 				c.shut()
-			} else if c.pending.Load() > 0 || c.lifeline.Load() != nil {
+			} else if c.pending.Load() > 0 || c.lifeline.Load() != nil || c.sleeps() {
 				c.pendingAt = now
 			} else if max(locktable.Time(c.lastRead.Load()), c.pendingAt) < before {
 				c.shut()

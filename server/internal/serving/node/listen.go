@@ -79,6 +79,7 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, how arrival) {
 		c.debug("connection opened")
 		c.serve()
 		c.debug("connection closed")
+		n.admit.Clients.Remove(c.session)
 		n.slots.remove(c)
 		c.limits.Close()
 		if c.tunneled != nil {

@@ -159,6 +159,7 @@ type Node struct {
 type limitedLogs struct {
 	acceptFailed, badHandshake, barred, badProxy, exited, atLimit ratelog.Line
 	unauthorized                                                  ratelog.Line // once a minute: whole deployments can have an old secret
+	stalls                                                        stallLines
 }
 
 // New returns a node that serves no connection yet.
@@ -187,6 +188,7 @@ func New(cfg Config) *Node {
 		n.tls = cfg.TLS.Server()
 	}
 	n.turn <- struct{}{}
+	n.logs.stalls.init()
 	n.lister = listing.New(listedTable{n.Table()})
 	n.configureHistory()
 	n.commits.advance(math.MaxUint64)
@@ -194,7 +196,7 @@ func New(cfg Config) *Node {
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{
 		MaxHeld: cfg.MaxHeld, MaxWaiters: cfg.MaxWaiters, MaxWatchers: cfg.MaxWatchers, MaxConnections: cfg.MaxConnections,
-		DefaultLease: cfg.DefaultLease, Shards: shardCount, Accounts: n.accounts,
+		DefaultLease: cfg.DefaultLease, Shards: shardCount, Accounts: n.accounts, OnStall: n.logStall,
 	})
 	n.tableConfig = locktable.Config{
 		DefaultLease:     cfg.DefaultLease,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/core/admit"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -155,6 +156,10 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 	}
 	sh.refused(o.c, protocol.OpAcquire, e.Key, e.Code)
 	text := o.c.explain(e.Code, e.Tag)
+	if e.Kind == locktable.PassedOver {
+		text = admit.PassedOverText
+		o.c.passedOverAt.Store(int64(at))
+	}
 	return o.close(protocol.AppendError(o.open(sh.answerPos(e.Code)), protocol.OpAcquire, e.Key, e.Code, text), sh.toFlush)
 }
 

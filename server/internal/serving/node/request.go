@@ -81,6 +81,7 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		sh.unlock()
 		return true
 	}
+	c.noteNonce()
 	now = c.lockShard(sh, now)
 	defer sh.unlock()
 	if !sh.admit.Acquire(now, r) {
