@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -44,9 +45,7 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireO
 		c.reportWait(ctx, nil, err, took)
 		return nil, err
 	}
-	for _, g := range ls.grants {
-		c.reportWait(ctx, lockOf(g), nil, took)
-	}
+	c.reportGrants(ctx, took, ls.grants...)
 	return ls, nil
 }
 
@@ -96,9 +95,14 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 	if err != nil {
 		return err
 	}
-	for _, g := range ls.grants {
-		lockOf(g).isInBlock = true
-	}
+	var isRunning atomic.Bool
+	isRunning.Store(true)
+	c.step(func(*machine.Machine) {
+		for _, g := range ls.grants {
+			lockOf(g).isInBlock = true
+			lockOf(g).overrun.shared = &isRunning
+		}
+	})
 	work, endWork := context.WithCancelCause(ctx)
 	defer endWork(ErrReleased)
 	// Both contexts end with the lock, so fn finds its context ended when a Keep reports the loss.
@@ -107,6 +111,7 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 		endWork(context.Cause(ls.ctx))
 	})
 	defer func() { err = joined(err, ls.release(context.Background(), c.cfg.fastRelease)) }()
+	defer isRunning.Store(false)
 	return fn(work, ls)
 }
 

@@ -11,7 +11,8 @@ import (
 // While fn runs, the lease is renewed in the background, from the first third
 // of it on. The context that fn gets ends with ctx and as soon as the lock is
 // not held any more; its [context.Cause] is then that of [Lock.Context]: [ErrLeaseLost] after a
-// loss, and [ErrClosed] after [Client.Close]. fn should return when it ends.
+// loss, and [ErrClosed] after [Client.Close]. fn should return when it ends: if it still runs 5 seconds after a
+// loss, the [Logger] gets a warning.
 //
 // Do returns the error of Acquire without calling fn; else fn's error as it
 // is, joined with the error of the release if that failed. A lease that was lost while fn ran shows
@@ -56,7 +57,9 @@ func (c *Client) do(ctx context.Context, key string, fn func(ctx context.Context
 		return false, err
 	}
 	l.isInBlock = true
+	l.overrun.own.Store(true)
 	defer func() {
+		l.overrun.own.Store(false)
 		endWork(ErrReleased)
 		err = joined(err, l.release(context.Background(), mayBeFast))
 	}()

@@ -87,8 +87,27 @@ func (c *Client) acquireTraced(ctx context.Context, key string, p params) (*Lock
 	}
 	began := time.Now()
 	l, err := c.acquire(ctx, key, p)
-	c.reportWait(ctx, l, err, time.Since(began))
-	return l, err
+	if err != nil {
+		c.reportWait(ctx, nil, err, time.Since(began))
+		return nil, err
+	}
+	c.reportGrants(ctx, time.Since(began), &l.grant)
+	return l, nil
+}
+
+// reportGrants reports the end of a call that has got these grants. If the hook ends the goroutine, nobody could release
+// them, so they are given back (SPEC.md 13.6).
+func (c *Client) reportGrants(ctx context.Context, took time.Duration, grants ...*machine.Grant) {
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			c.call(context.Background(), func(m *machine.Machine, call *machine.Call) { m.GiveBack(call, grants) })
+		}
+	}()
+	for _, g := range grants {
+		c.reportWait(ctx, lockOf(g), nil, took)
+	}
+	hasReturned = true
 }
 
 // reportWait reports the end of a call, and from now on what becomes of its lock.

@@ -55,7 +55,11 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 			began = time.Now()
 			ctx, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
-			c.step(func(m *machine.Machine) { m.GiveNotice(&term.grant, cancel) })
+			stop := func(cause error) {
+				cancel(cause)
+				term.watchOverrun(cause)
+			}
+			c.step(func(m *machine.Machine) { m.GiveNotice(&term.grant, stop) })
 			return fn(ctx, term)
 		}, p, false)
 		longest := leadPauseMax

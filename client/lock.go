@@ -20,6 +20,7 @@ type lockState struct {
 	// isInBlock: Do or a similar call releases it, and returns a loss.
 	isInBlock bool
 	handle    handle
+	overrun   overrun
 }
 
 // view is what users have got of a lock.
@@ -118,6 +119,7 @@ func (l *Lock) endContexts() {
 	}
 	if l.grant.EndWork != nil {
 		l.grant.EndWork(cause)
+		l.watchOverrun(cause)
 	}
 }
 

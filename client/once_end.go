@@ -19,7 +19,9 @@ func (o *once) run(ctx context.Context, l *Lock, fn func(ctx context.Context, lo
 		m.StartRenewal(&l.grant)
 	})
 	isDone := false
+	l.overrun.own.Store(true)
 	defer func() {
+		l.overrun.own.Store(false)
 		endWork(ErrReleased)
 		if isDone {
 			err = o.complete(l)
