@@ -39,8 +39,10 @@ func (a *acquire) granted(r *request, ans *answer) {
 	case left > 0 && (!isShort || !canConfirm):
 		a.handOut(g)
 	case canConfirm:
+		a.search.noteUnserved(r)
 		a.confirm(g)
 	default:
+		a.search.noteUnserved(r)
 		g.giveBack()
 		a.restart(n, ErrLeaseLost)
 	}

@@ -180,6 +180,7 @@ func (a *acquire) refused(r *request, ans *answer) {
 		a.search.note(e, reason)
 		a.route()
 	case code == protocol.CodeSpent:
+		a.search.noteUnserved(r)
 		a.restart(r.conn, a.m.refusalOf(ans))
 	case code.NoEffect():
 		a.fail(a.m.refusalOf(ans))

@@ -37,7 +37,7 @@ func (s *search) noteSent(n *Conn) {
 	s.isCrowded = false
 }
 
-// noteUnserved is for a request that has ended without a grant or a T. If it stood in the queue, the time for
+// noteUnserved is for a request that has ended without a usable grant or a T. If it stood in the queue, the time for
 // the search begins anew. So a call that has waited for an hour survives a failover like any other.
 func (s *search) noteUnserved(r *request) {
 	now := r.conn.m.now
