@@ -1,5 +1,5 @@
 // Package page has the web page of the admin server: the cluster, the held keys and
-// their waiters. Its script gets the data from /overview and /keys.
+// their waiters. Its scripts get the data from /overview, /keys and /history.
 package page
 
 import (
@@ -7,12 +7,13 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
+	"io/fs"
 	"net/http"
 	"path"
 	"time"
 )
 
-//go:embed page.html page.css page.js icon.svg
+//go:embed page.html page.css page.js scripts/*.js icon.svg
 var files embed.FS
 
 // policy lets the page load only its own files, and keeps its script from inserting
@@ -31,7 +32,8 @@ var types = map[string]string{
 // browser can't send one before it has the page.
 func Mount(mux *http.ServeMux) {
 	mux.Handle("GET /{$}", file("page.html"))
-	for _, name := range []string{"page.css", "page.js", "icon.svg"} {
+	scripts, _ := fs.Glob(files, "scripts/*.js") // only a malformed pattern fails
+	for _, name := range append(scripts, "page.css", "page.js", "icon.svg") {
 		mux.Handle("GET /"+name, file(name))
 	}
 }

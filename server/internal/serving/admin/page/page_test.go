@@ -24,6 +24,7 @@ func get(path string, header ...string) *httptest.ResponseRecorder {
 func TestFiles(t *testing.T) {
 	for path, kind := range map[string]string{
 		"/": "text/html; charset=utf-8", "/page.css": "text/css; charset=utf-8", "/page.js": "text/javascript; charset=utf-8", "/icon.svg": "image/svg+xml",
+		"/scripts/feed.js": "text/javascript; charset=utf-8",
 	} {
 		w := get(path)
 		h := w.Header()
@@ -42,7 +43,7 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s again: %d", path, w.Code)
 		}
 	}
-	for _, path := range []string{"/page.html", "/page.go", "/x"} {
+	for _, path := range []string{"/page.html", "/page.go", "/x", "/scripts/", "/scripts/answers.d.ts"} {
 		if w := get(path); w.Code != 404 {
 			t.Errorf("%s: %d", path, w.Code)
 		}
@@ -52,7 +53,7 @@ func TestFiles(t *testing.T) {
 // The page loads nothing from elsewhere, has nothing that its policy refuses,
 // and makes HTML of no text.
 func TestContent(t *testing.T) {
-	refused := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|\beval\(|new Function|javascript:|<style|\sstyle=|\son[a-z]+="|@import|(?:src|href)="(?:https?:)?//|url\(`)
+	refused := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|\beval\(|new Function|javascript:|<style|\sstyle=|\son[a-z]+="|@import\s*["']|(?:src|href)="(?:https?:)?//|url\(`)
 	err := fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err

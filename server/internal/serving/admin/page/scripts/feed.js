@@ -1,0 +1,130 @@
+// The feed requests /overview once a second, and knows how old the page's data is.
+
+/** @import { Overview } from "./answers.js" */
+import { ask, hasSecret, Refused } from "./api.js";
+import { announce } from "./dom.js";
+import { duration } from "./format.js";
+import { clearSecretField, signIn } from "./signin.js";
+
+/** @typedef {"connecting" | "live" | "stale" | "lost" | "paused" | "auth"} State */
+
+const askEvery = 1_000;
+const staleAfter = 4_000;
+const lostAfter = 15_000;
+const firstRetry = 500;
+const lastRetry = 10_000;
+
+/** Only this file changes the feed. Times are those of performance.now(). */
+export const feed = {
+	/** @type {State} */
+	state: "connecting",
+	/** @type {Overview | null} the latest one */
+	overview: null,
+	arrivedAt: 0,
+	paused: false,
+	/** Why the connection was lost. */
+	problem: "",
+	/** The time of the next attempt to connect, or 0 while one is running. */
+	retryAt: 0,
+};
+
+/**
+ * @typedef {object} Listener
+ * @property {() => void} onState
+ * @property {(overview: Overview, before: Overview | null, afterGap: boolean) => void} onOverview
+ */
+
+/** @type {Listener} */
+let listener;
+let failures = 0;
+let endSleep = () => {};
+
+/** Ends the wait for the next request. */
+export const askNow = () => endSleep();
+
+/**
+ * @param {number} ms
+ * @returns {Promise<void>}
+ */
+function sleep(ms) {
+	return new Promise((resolve) => {
+		endSleep = resolve;
+		setTimeout(resolve, ms);
+	});
+}
+
+/** @param {State} state */
+function enter(state) {
+	if (feed.state === state) return;
+	feed.state = state;
+	listener.onState();
+}
+
+export function togglePause() {
+	feed.paused = !feed.paused;
+	if (["live", "stale", "paused"].includes(feed.state)) enter(feed.paused ? "paused" : "live");
+}
+
+export function checkAge() {
+	if (feed.state === "live" && performance.now() - feed.arrivedAt > staleAfter) enter("stale");
+}
+
+/**
+ * Runs for as long as the page is open.
+ * @param {Listener} given
+ */
+export async function follow(given) {
+	listener = given;
+	for (;;) {
+		feed.retryAt = 0;
+		listener.onState();
+		try {
+			await pollUntilFailure();
+		} catch (error) {
+			await recover(error);
+		}
+	}
+}
+
+async function pollUntilFailure() {
+	for (let afterGap = true; ; afterGap = false) {
+		/** @type {Overview} */
+		const overview = await ask("overview", AbortSignal.timeout(lostAfter));
+		const before = feed.overview;
+		feed.overview = overview;
+		feed.arrivedAt = performance.now();
+		failures = 0;
+		if (feed.state === "lost") announce("Connected again.");
+		if (feed.state === "auth") clearSecretField();
+		enter(feed.paused ? "paused" : "live");
+		listener.onOverview(overview, before, afterGap);
+		await sleep(askEvery);
+	}
+}
+
+/**
+ * Returns when it is time for the next attempt.
+ * @param {unknown} error
+ */
+async function recover(error) {
+	if (error instanceof Refused && error.code === "unauthorized") {
+		enter("auth");
+		await signIn(hasSecret() ? error.message : "");
+		return;
+	}
+	feed.problem = problemOf(error);
+	if (feed.state !== "lost") announce("The connection to the node is lost.");
+	enter("lost");
+	const backOff = Math.min(lastRetry, firstRetry * 2 ** failures) * (0.75 + Math.random() / 4);
+	failures++;
+	const wait = Math.max(backOff, error instanceof Refused ? error.retryAfter * 1000 : 0);
+	feed.retryAt = performance.now() + wait;
+	await sleep(wait);
+}
+
+/** @param {unknown} error */
+function problemOf(error) {
+	if (error instanceof TypeError) return "the node is unreachable";
+	if (!(error instanceof Error)) return String(error);
+	return error.name === "TimeoutError" ? `no answer for ${duration(lostAfter / 1000)}` : error.message;
+}

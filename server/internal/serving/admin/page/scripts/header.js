@@ -1,0 +1,31 @@
+// The title and the header of the page say how old the data is, and whether the connection is lost.
+
+import { $, set } from "./dom.js";
+import { feed } from "./feed.js";
+import { duration } from "./format.js";
+
+export function drawTitle() {
+	const { state, overview } = feed;
+	const role = overview && state !== "lost" ? overview.role : state;
+	document.title = `${role} · ${overview?.node ?? location.host} · Stile`;
+}
+
+/** @param {number} drawnAt when the data on the page arrived */
+export function drawAge(drawnAt) {
+	const now = performance.now();
+	const old = duration(Math.floor((now - drawnAt) / 1000));
+	const texts = {
+		connecting: "Connecting",
+		live: now - feed.arrivedAt < 2000 ? "Live, data under 2 s old" : `Live, data ${old} old`,
+		stale: `No new data for ${old}`,
+		paused: `Paused, data ${old} old`,
+		lost: feed.overview ? `Lost, data ${old} old` : "Not connected",
+		auth: "Secret needed",
+	};
+	set($("feed-text"), texts[feed.state]);
+	if (feed.state !== "lost") return;
+	const wait = Math.max(1, Math.ceil((feed.retryAt - now) / 1000));
+	const next = feed.retryAt ? `Next attempt in ${duration(wait)}.` : "Connecting now.";
+	const seen = feed.overview ? ` The data is ${old} old.` : "";
+	set($("lost-text"), `Connection lost: ${feed.problem}.${seen} ${next}`);
+}

@@ -1,0 +1,64 @@
+// The form that chooses the keys of the list and of the history.
+
+/** @import { Search } from "./address.js" */
+import { putInAddress, searchInAddress } from "./address.js";
+import { byId } from "./dom.js";
+
+const typingPause = 200;
+
+const form = byId("filter", HTMLFormElement);
+const prefixField = byId("prefix", HTMLInputElement);
+const hexBox = byId("hex", HTMLInputElement);
+
+/** @type {Search} Only this file changes the search. */
+export const search = { order: "busiest", prefix: "", isHex: false };
+
+function readForm() {
+	search.order = String(new FormData(form).get("order"));
+	search.prefix = prefixField.value.trim();
+	search.isHex = hexBox.checked;
+}
+
+/**
+ * Fills the form from the address, and follows what the user enters.
+ * @param {() => void} onChange
+ */
+export function watchSearch(onChange) {
+	const { order, prefix, isHex } = searchInAddress();
+	for (const choice of form.querySelectorAll("input")) {
+		if (choice.name === "order" && choice.value === order) choice.checked = true;
+	}
+	prefixField.value = prefix;
+	hexBox.checked = isHex;
+	readForm();
+
+	function changed() {
+		readForm();
+		onChange();
+		putInAddress(search);
+	}
+	/** @type {ReturnType<typeof setTimeout> | undefined} */
+	let typing;
+	prefixField.addEventListener("input", () => {
+		clearTimeout(typing);
+		typing = setTimeout(changed, typingPause);
+	});
+	form.addEventListener("change", changed);
+	form.addEventListener("submit", (event) => {
+		event.preventDefault();
+		changed();
+	});
+}
+
+/** @returns {Record<string, string>} the search's prefix as a parameter of a request */
+export const prefixParameter = () => (search.prefix ? { [search.isHex ? "prefix_hex" : "prefix"]: search.prefix } : {});
+
+/** Returns what is wrong with the prefix, or an empty string. */
+export function prefixProblem() {
+	const { prefix, isHex } = search;
+	if (!isHex) return "";
+	if (/[^0-9a-f]/i.test(prefix)) {
+		return `“${prefix}” is not hexadecimal: with “hex” on, enter two digits, 0 to 9 or a to f, for each byte.`;
+	}
+	return prefix.length % 2 ? "A digit is missing: each byte needs two." : "";
+}
