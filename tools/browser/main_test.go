@@ -89,15 +89,21 @@ type tab struct {
 	problems []string
 }
 
-// open opens an address in a tab of its own. The test fails if the page throws
-// or breaks its own policy.
+// open opens the page of a server in a tab of its own.
 func open(t *testing.T, browser context.Context, addr string, first ...action) *tab {
+	t.Helper()
+	return openURL(t, browser, "http://"+addr+"/", first...)
+}
+
+// openURL opens a page in a tab of its own. The test fails if the page throws
+// or breaks its own policy.
+func openURL(t *testing.T, browser context.Context, addr string, first ...action) *tab {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(browser)
 	p := &tab{t: t, ctx: ctx, close: cancel}
 	t.Cleanup(func() {
 		if t.Failed() {
-			p.picture(strings.ReplaceAll(t.Name(), "/", "-") + "-failed-" + strings.ReplaceAll(addr, ":", "-"))
+			p.picture(strings.NewReplacer("/", "-", ":", "-").Replace(t.Name() + "-failed-" + addr))
 		}
 		cancel()
 		p.mu.Lock()
@@ -126,7 +132,7 @@ func open(t *testing.T, browser context.Context, addr string, first ...action) *
 			p.mu.Unlock()
 		}
 	}))
-	p.do(append(first, chromedp.Navigate("http://"+addr+"/"))...)
+	p.do(append(first, chromedp.Navigate(addr))...)
 	return p
 }
 

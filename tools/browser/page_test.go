@@ -336,21 +336,21 @@ func TestManyKeys(t *testing.T) {
 	// Lists by prefix, and page by page.
 	count := func(p *tab) int { return eval[int](p, `document.querySelectorAll('#list > li').length`) }
 	p.do(enter("#prefix", "users/3"), click(`input[value=longest]`))
-	p.shows("#keys-note", "11 of 170")
+	p.shows("#keys-note", "11 matches")
 	if got := p.text("#list .key"); !strings.HasPrefix(got, "users/3\nusers/30\nusers/31") || count(p) != 11 {
 		t.Errorf("those that begin with users/3:\n%s", got)
 	}
 	p.do(click(`input[value=busiest]`))
-	p.shows("#empty", "No client waits for a key with this prefix.")
+	p.shows("#keys-note", "longest queue first, then held longest: 11 matches")
 	p.do(enter("#prefix", "xx"), click(`input[value=key]`))
 	p.shows("#empty", "No key with this prefix is held.")
 	p.do(enter("#prefix", "o"))
-	p.shows("#keys-note", "50 of 170")
+	p.shows("#keys-note", "50 matches shown, there are more")
 	for _, first := range []string{"orders/0050/", "orders/0100/"} {
 		p.do(click("#next"))
 		p.shows("#list li:first-child .key", first)
 	}
-	p.shows("#keys-note", "30 of 170")
+	p.shows("#keys-note", "30 further matches")
 	p.do(click("#first"))
 	p.shows("#list li:first-child .key", "orders/0000/")
 	// In hex, and if that is none.

@@ -1,14 +1,15 @@
 // This file connects the feed and the user's actions with the parts of the page. Each part has a file in scripts/.
 
 import { otherView } from "./scripts/address.js";
-import { drawBanner, drawHeadline } from "./scripts/banner.js";
+import { drawBanner, drawHeadline, drawOtherView } from "./scripts/banner.js";
 import { drawChanges, notePeers, toggleAllChanges } from "./scripts/changes.js";
 import { $, set } from "./scripts/dom.js";
 import { askNow, checkAge, feed, follow, togglePause } from "./scripts/feed.js";
 import { drawAge, drawTitle } from "./scripts/header.js";
-import { drawHistory, refreshHistory } from "./scripts/history.js";
-import { drawKeys, drawPrefixProblem, showFirstPage, showNextPage } from "./scripts/keys.js";
+import { drawHistory } from "./scripts/history.js";
+import { drawKeys } from "./scripts/keys.js";
 import { drawNodes } from "./scripts/nodes.js";
+import { rewind, watchPager } from "./scripts/pager.js";
 import { drawRates, noteRates } from "./scripts/rates.js";
 import { watchSearch } from "./scripts/search.js";
 
@@ -37,7 +38,6 @@ function draw() {
 	drawRates(overview);
 	drawKeys();
 	drawHistory();
-	void refreshHistory(false);
 	drawChanges(overview);
 	tick();
 }
@@ -57,11 +57,11 @@ function drawState() {
 	drawHeadline();
 }
 
-/** @param {() => void} showPage */
-function searchAgain(showPage) {
-	showPage();
+function drawSearch() {
+	rewind();
+	drawKeys();
 	drawHistory();
-	void refreshHistory(true);
+	if (feed.overview) drawOtherView(feed.overview.cluster);
 }
 
 $("pause").onclick = () => {
@@ -71,6 +71,8 @@ $("pause").onclick = () => {
 };
 // The page is not loaded again, which would forget the secret.
 $("other-view").onclick = (event) => {
+	const opensAnotherTab = event.ctrlKey || event.metaKey || event.shiftKey;
+	if (opensAnotherTab) return;
 	event.preventDefault();
 	history.replaceState(null, "", otherView());
 	askNow();
@@ -79,8 +81,6 @@ $("more").onclick = () => {
 	toggleAllChanges();
 	if (feed.overview) drawChanges(feed.overview);
 };
-$("first").onclick = () => searchAgain(showFirstPage);
-$("next").onclick = () => searchAgain(showNextPage);
 $("retry").onclick = askNow;
 addEventListener("online", askNow);
 document.addEventListener("visibilitychange", () => {
@@ -88,8 +88,8 @@ document.addEventListener("visibilitychange", () => {
 });
 setInterval(tick, 500);
 
-watchSearch(() => searchAgain(showFirstPage));
-drawPrefixProblem();
+watchSearch(drawSearch);
+watchPager(drawKeys);
 void follow({
 	onState: drawState,
 	onOverview(overview, before, afterGap) {

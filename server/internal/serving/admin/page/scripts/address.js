@@ -6,22 +6,32 @@
 export const showsActive = () => new URLSearchParams(location.search).get("node") === "active";
 
 /** Returns the address that switches between the active node and the node that serves the page. */
-export const otherView = () => (showsActive() ? "?" : "?node=active");
+export const otherView = () => addressOf(!showsActive(), searchInAddress());
 
 /** @returns {Search} */
 export function searchInAddress() {
 	const query = new URLSearchParams(location.search);
 	return {
-		order: query.get("order") ?? "",
+		order: query.get("order") ?? "busiest",
 		prefix: query.get("prefix_hex") ?? query.get("prefix") ?? "",
 		isHex: query.has("prefix_hex"),
 	};
 }
 
 /** @param {Search} search */
-export function putInAddress({ order, prefix, isHex }) {
+export function putInAddress(search) {
+	history.replaceState(null, "", addressOf(showsActive(), search) + location.hash);
+}
+
+/**
+ * The address is relative, because a proxy may serve the page under any path.
+ * @param {boolean} ofActive
+ * @param {Search} search
+ */
+function addressOf(ofActive, { order, prefix, isHex }) {
 	const query = new URLSearchParams();
+	if (ofActive) query.set("node", "active");
 	if (order !== "busiest") query.set("order", order);
 	if (prefix || isHex) query.set(isHex ? "prefix_hex" : "prefix", prefix);
-	history.replaceState(null, "", location.pathname + (query.size ? `?${query}` : "") + location.hash);
+	return query.size ? `?${query}` : "./";
 }

@@ -1,6 +1,10 @@
 // Requests to the admin API. No request stays open: a browser has at most six connections to a server, for all of its tabs.
 
+/** @import { Key } from "./answers.js" */
 import { showsActive } from "./address.js";
+import { duration } from "./format.js";
+
+const timeout = 15_000;
 
 let secret = "";
 
@@ -10,6 +14,12 @@ export const hasSecret = () => secret !== "";
 export function setSecret(entered) {
 	secret = entered;
 }
+
+/**
+ * @param {Key} key
+ * @returns {Record<string, string>}
+ */
+export const keyParameter = ({ key = "", key_hex }) => (key_hex === undefined ? { key } : { key_hex });
 
 /** An error response. */
 export class Refused extends Error {
@@ -27,19 +37,23 @@ export class Refused extends Error {
 
 /**
  * @template Answer
- * @param {string} path
- * @param {AbortSignal} signal
+ * @param {string} route
+ * @param {Record<string, string | number>} parameters
+ * @param {AbortSignal} [abort]
  * @returns {Promise<Answer>}
  */
-export async function ask(path, signal) {
+export async function ask(route, parameters, abort) {
 	// fetch refuses URLs with a password, which the address of the page may have for a proxy.
-	const url = new URL(path, location.origin + location.pathname);
+	const url = new URL(route, location.origin + location.pathname);
+	for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, String(value));
 	// With Prefer, a node with a large table answers from its last scan instead of waiting for the next.
 	const headers = new Headers({ Prefer: "wait=0" });
 	// The secret has a header of its own: behind a proxy with a password, the browser sends
 	// that in Authorization. Header values are bytes, so the secret is encoded as UTF-8.
 	if (secret) headers.set("Stile-Secret", String.fromCharCode(...new TextEncoder().encode(secret)));
 	if (showsActive()) headers.set("Stile-Node", "active");
+	const deadline = AbortSignal.timeout(timeout);
+	const signal = abort ? AbortSignal.any([abort, deadline]) : deadline;
 	const response = await fetch(url, { headers, cache: "no-store", redirect: "manual", signal });
 	if (!response.ok) throw await refusalOf(response);
 	return response.json();
@@ -55,4 +69,14 @@ async function refusalOf(response) {
 	const wantsLogin = response.status === 401 || response.type === "opaqueredirect";
 	if (!code && wantsLogin) message = "a proxy in front of the node needs a login: reload this page";
 	return new Refused(code, message, Number(response.headers.get("Retry-After")) || 0);
+}
+
+/**
+ * Says why a request has failed.
+ * @param {unknown} error
+ */
+export function problemOf(error) {
+	if (error instanceof TypeError) return "the node is unreachable";
+	if (!(error instanceof Error)) return String(error);
+	return error.name === "TimeoutError" ? `no answer for ${duration(timeout / 1000)}` : error.message;
 }

@@ -72,7 +72,7 @@ function reasonOf(cluster) {
 }
 
 /** @param {Cluster} cluster */
-function drawOtherView(cluster) {
+export function drawOtherView(cluster) {
 	const link = byId("other-view", HTMLAnchorElement);
 	set(link, showsActive() ? "Show the node that serves this page" : "Show the active node");
 	link.href = otherView();

@@ -1,13 +1,14 @@
-// What the list shows of an unfolded key.
+// The holder and the queue of an unfolded key.
 
-/** @import { Client, HeldKey, Key, Waiter } from "./answers.js" */
+/** @import { Client, HeldKey, Waiter } from "./answers.js" */
+/** @import { Sighting } from "./lookup.js" */
 import { element, set, setNodes } from "./dom.js";
 import { Fact } from "./fact.js";
 import { feed } from "./feed.js";
-import { clock, duration, number, secondsBetween } from "./format.js";
+import { clock, duration, number, secondsSince, secondsUntil } from "./format.js";
 import { List } from "./list.js";
 import { shellWord } from "./shell.js";
-import { keyNodes, nameOf, shown, valueNodes } from "./text.js";
+import { nameOf, shown, valueNodes } from "./text.js";
 
 const advice =
 	"A break needs the admin secret. If the node has none, release the lock, but only if its holder is dead. " +
@@ -26,31 +27,29 @@ export class Detail {
 	// The commands are for the operator's shell, as this page changes nothing.
 	#breakCommand = element("p", "mono command");
 	#releaseCommand = element("p", "mono command");
-	/** @type {List<{ waiter: Waiter, now: string }>} */
+	/** @type {List<{ waiter: Waiter, now: number }>} */
 	#queue = new List(element("ol", "queue"), (_, place) => place, makeWaiter);
 	#rest = element("p", "soft");
 
-	/** @param {Key} key */
-	constructor(key) {
+	constructor() {
 		this.#remedies.show(this.#breakCommand, element("p", "soft", advice), this.#releaseCommand);
 		const queue = this.#queue.parent;
 		queue.tabIndex = 0;
 		queue.setAttribute("aria-label", "Queue for this key");
-		this.element = element("div", "detail", element("bdi", "key", ...keyNodes(key)), this.#facts, queue, this.#rest);
+		this.element = element("div", "", this.#facts, queue, this.#rest);
 	}
 
-	/**
-	 * @param {HeldKey} key
-	 * @param {string} now
-	 */
-	draw(key, now) {
+	/** @param {Sighting} sighting */
+	draw({ held: key, at: now }) {
+		this.element.hidden = !key;
+		if (!key) return;
 		this.#holder.show(...holderNodes(key.holder));
 		this.#account.showIf(Boolean(key.account), key.account ?? "");
 		this.#token.show(key.token_text);
 		this.#since.show(clock(key.since));
 		this.#until.show(clock(key.until));
 		this.#value.showIf(Boolean(key.value || key.value_hex), ...valueNodes(key));
-		this.#others.showIf(key.share !== undefined, ...othersNodes(key));
+		this.#others.showIf(key.holders > 1, ...othersNodes(key));
 		this.#remedies.hide(Boolean(key.record || key.breaking));
 		set(this.#breakCommand, `stile break --soft --token ${key.token_text} -- ${shellWord(key)}`);
 		set(this.#releaseCommand, `stile release --token ${key.token_text} -- ${shellWord(key)}`);
@@ -77,11 +76,11 @@ function holderNodes(holder) {
 }
 
 /** @param {HeldKey} key */
-function othersNodes({ share, holders, account, others = [] }) {
+function othersNodes({ holders, account, others = [] }) {
 	/** @type {(Node | string)[]} */
-	const nodes = [`at most ${share ? number(share - 1) : "any number"}`];
+	const nodes = [];
 	for (const [i, other] of others.entries()) {
-		nodes.push(i ? ", " : ": ", ...shown(nameOf(other.holder) || other.token_text));
+		nodes.push(i ? ", " : "", ...shown(nameOf(other.holder) || other.token_text));
 		if (other.account && other.account !== account) nodes.push(` of account ${other.account}`);
 	}
 	const rest = holders - 1 - others.length;
@@ -92,11 +91,11 @@ function othersNodes({ share, holders, account, others = [] }) {
 function makeWaiter() {
 	const who = element("bdi", "client");
 	const when = element("span", "when");
-	/** @param {{ waiter: Waiter, now: string }} item */
+	/** @param {{ waiter: Waiter, now: number }} item */
 	function update({ waiter, now }) {
 		setNodes(who, clientNodes(waiter));
-		const limit = waiter.until ? `gives up in ${duration(secondsBetween(now, waiter.until))}` : "no limit";
-		set(when, `waiting for ${duration(secondsBetween(waiter.since, now))}, ${limit}`);
+		const limit = waiter.until ? `gives up in ${duration(secondsUntil(waiter.until, now))}` : "no limit";
+		set(when, `waiting for ${duration(secondsSince(waiter.since, now))}, ${limit}`);
 	}
 	return { element: element("li", "", who, when), update };
 }

@@ -1,16 +1,14 @@
 // The feed requests /overview once a second, and knows how old the page's data is.
 
 /** @import { Overview } from "./answers.js" */
-import { ask, hasSecret, Refused } from "./api.js";
+import { ask, hasSecret, problemOf, Refused } from "./api.js";
 import { announce } from "./dom.js";
-import { duration } from "./format.js";
 import { clearSecretField, signIn } from "./signin.js";
 
 /** @typedef {"connecting" | "live" | "stale" | "lost" | "paused" | "auth"} State */
 
 const askEvery = 1_000;
 const staleAfter = 4_000;
-const lostAfter = 15_000;
 const firstRetry = 500;
 const lastRetry = 10_000;
 
@@ -38,6 +36,9 @@ export const feed = {
 let listener;
 let failures = 0;
 let endSleep = () => {};
+
+/** Returns a time that the node's clock has reached by now, in milliseconds. The browser's own clock may be wrong. */
+export const nodeTime = () => Date.parse(feed.overview?.time ?? "") + performance.now() - feed.arrivedAt;
 
 /** Ends the wait for the next request. */
 export const askNow = () => endSleep();
@@ -89,7 +90,7 @@ export async function follow(given) {
 async function pollUntilFailure() {
 	for (let afterGap = true; ; afterGap = false) {
 		/** @type {Overview} */
-		const overview = await ask("overview", AbortSignal.timeout(lostAfter));
+		const overview = await ask("overview", {});
 		const before = feed.overview;
 		feed.overview = overview;
 		feed.arrivedAt = performance.now();
@@ -120,11 +121,4 @@ async function recover(error) {
 	const wait = Math.max(backOff, error instanceof Refused ? error.retryAfter * 1000 : 0);
 	feed.retryAt = performance.now() + wait;
 	await sleep(wait);
-}
-
-/** @param {unknown} error */
-function problemOf(error) {
-	if (error instanceof TypeError) return "the node is unreachable";
-	if (!(error instanceof Error)) return String(error);
-	return error.name === "TimeoutError" ? `no answer for ${duration(lostAfter / 1000)}` : error.message;
 }

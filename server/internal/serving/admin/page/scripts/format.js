@@ -25,10 +25,16 @@ export function duration(seconds) {
 }
 
 /**
- * @param {string} from
- * @param {string} to
+ * @param {string} time
+ * @param {number} now in milliseconds
  */
-export const secondsBetween = (from, to) => (Date.parse(to) - Date.parse(from)) / 1000;
+export const secondsSince = (time, now) => (now - Date.parse(time)) / 1000;
+
+/**
+ * @param {string} time
+ * @param {number} now in milliseconds
+ */
+export const secondsUntil = (time, now) => (Date.parse(time) - now) / 1000;
 
 /**
  * Formats the time of day, with the date unless that is today.

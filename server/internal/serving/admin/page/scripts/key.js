@@ -1,65 +1,72 @@
-// One key of the list, which the user can unfold.
+// One key of the list. While the key is unfolded, the row requests its whole queue and its past holders.
 
-/** @import { HeldKey, Listing } from "./answers.js" */
-import { ask } from "./api.js";
+/** @import { History, Key } from "./answers.js" */
+/** @import { Sighting } from "./lookup.js" */
+import { ask, keyParameter, problemOf } from "./api.js";
 import { Detail } from "./detail.js";
-import { element } from "./dom.js";
-import { feed } from "./feed.js";
+import { element, set } from "./dom.js";
+import { lookUp } from "./lookup.js";
+import { PastHolders } from "./past.js";
+import { Poll } from "./poll.js";
 import { Summary } from "./summary.js";
+import { idOf, keyNodes } from "./text.js";
 
 const refreshEvery = 500;
+const mostWaiters = 200;
 
 export class KeyRow {
-	#listed;
 	#summary;
-	#detail;
+	#detail = new Detail();
+	#past;
+	#problem = element("p", "error");
 	#details;
-	#hasWholeQueue = false;
-	#asking = false;
-	#askedAt = 0;
+	/** @type {Poll<{ sighting: Sighting, past: History | string }>} */
+	#poll = new Poll(() => this.#draw());
 
-	/** @param {HeldKey} key */
-	constructor(key) {
-		this.#listed = key;
+	/** @param {Sighting} listed */
+	constructor(listed) {
+		const { key } = listed;
+		this.listed = listed;
 		this.#summary = new Summary(key);
-		this.#detail = new Detail(key);
-		this.#details = element("details", "", this.#summary.element, this.#detail.element);
-		this.#details.addEventListener("toggle", () => void this.refresh(true));
+		this.#past = new PastHolders(key);
+		const name = element("bdi", "key", ...keyNodes(key));
+		const body = element("div", "detail", name, this.#problem, this.#detail.element, this.#past.element);
+		this.#details = element("details", "", this.#summary.element, body);
+		this.#details.addEventListener("toggle", () => this.update(this.listed));
 		this.element = element("li", "", this.#details);
 	}
 
-	/** @param {HeldKey} key */
-	update(key) {
-		this.#listed = key;
-		if (!feed.overview) return;
-		this.#summary.draw(key, feed.overview.time);
-		if (this.#details.open && !this.#hasWholeQueue) this.#detail.draw(key, feed.overview.time);
+	isUnfolded() {
+		return this.#details.open;
 	}
 
-	/**
-	 * Requests the whole queue of an unfolded key, which is newer than the list.
-	 * @param {boolean} atOnce
-	 */
-	async refresh(atOnce) {
-		const isDue = atOnce || performance.now() - this.#askedAt >= refreshEvery;
-		if (!this.#details.open || this.#asking || !isDue) return;
-		if (atOnce && !this.#hasWholeQueue) this.update(this.#listed);
-		this.#asking = true;
-		this.#askedAt = performance.now();
-		try {
-			const { key = "", key_hex } = this.#listed;
-			const query = new URLSearchParams({ ...(key_hex === undefined ? { key } : { key_hex }), waiters: "200" });
-			/** @type {Listing} */
-			const answer = await ask(`keys?${query}`, AbortSignal.timeout(10_000));
-			const [whole] = answer.keys;
-			this.#hasWholeQueue = whole !== undefined;
-			if (!whole || !feed.overview || (feed.paused && !atOnce)) return;
-			this.#summary.draw(whole, feed.overview.time);
-			this.#detail.draw(whole, feed.overview.time);
-		} catch {
-			// A lost connection is shown elsewhere.
-		} finally {
-			this.#asking = false;
-		}
+	/** @param {Sighting} listed */
+	update(listed) {
+		this.listed = listed;
+		if (this.isUnfolded()) this.#poll.update(idOf(listed.key), refreshEvery, (signal) => load(listed.key, signal));
+		else this.#poll.reset();
+		this.#draw();
 	}
+
+	#draw() {
+		const { answer, problem } = this.#poll;
+		const sighting = answer?.sighting ?? this.listed;
+		this.#summary.draw(sighting);
+		if (!this.isUnfolded()) return;
+		set(this.#problem, problem && `This key may have changed: ${problem}.`);
+		this.#detail.draw(sighting);
+		this.#past.draw(answer?.past ?? problem);
+	}
+}
+
+/**
+ * The requests follow each other, because an account may have only a few in progress.
+ * @param {Key} key
+ * @param {AbortSignal} signal
+ */
+async function load(key, signal) {
+	const sighting = await lookUp(key, mostWaiters, signal);
+	/** @type {Promise<History>} */
+	const history = ask("history", keyParameter(key), signal);
+	return { sighting, past: await history.catch(problemOf) };
 }

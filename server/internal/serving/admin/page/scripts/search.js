@@ -33,9 +33,12 @@ export function watchSearch(onChange) {
 	readForm();
 
 	function changed() {
+		const before = JSON.stringify(search);
 		readForm();
-		onChange();
+		// The field reports a change once more when it loses the focus.
+		if (JSON.stringify(search) === before) return;
 		putInAddress(search);
+		onChange();
 	}
 	/** @type {ReturnType<typeof setTimeout> | undefined} */
 	let typing;
@@ -50,8 +53,11 @@ export function watchSearch(onChange) {
 	});
 }
 
-/** @returns {Record<string, string>} the search's prefix as a parameter of a request */
-export const prefixParameter = () => (search.prefix ? { [search.isHex ? "prefix_hex" : "prefix"]: search.prefix } : {});
+/**
+ * @param {Search} search
+ * @returns {Record<string, string>}
+ */
+export const prefixParameter = ({ prefix, isHex }) => (prefix ? { [isHex ? "prefix_hex" : "prefix"]: prefix } : {});
 
 /** Returns what is wrong with the prefix, or an empty string. */
 export function prefixProblem() {

@@ -1,8 +1,9 @@
 // What the list shows of a folded key.
 
 /** @import { HeldKey, Key } from "./answers.js" */
+/** @import { Sighting } from "./lookup.js" */
 import { element, set } from "./dom.js";
-import { count, duration, number, secondsBetween } from "./format.js";
+import { count, duration, number, secondsSince, secondsUntil } from "./format.js";
 import { keyNodes, nameOf, shown } from "./text.js";
 
 const narrow = matchMedia("(max-width: 30rem)");
@@ -19,25 +20,28 @@ export class Summary {
 		this.element = element("summary", "", element("bdi", "key", ...keyNodes(key)), this.#count, this.#facts, this.#line);
 	}
 
-	/**
-	 * @param {HeldKey} key
-	 * @param {string} now
-	 */
-	draw(key, now) {
-		set(this.#count, key.waiting ? `${number(key.waiting)} waiting` : "no waiters");
-		set(this.#facts, factsOf(key, now));
-		this.#drawLine(key);
+	/** @param {Sighting} sighting */
+	draw({ held, at }) {
+		if (!held) {
+			set(this.#count, "free");
+			set(this.#facts, "nobody holds this key");
+			this.#line.hidden = true;
+			return;
+		}
+		set(this.#count, held.waiting ? `${number(held.waiting)} waiting` : "no waiters");
+		set(this.#facts, factsOf(held, at));
+		this.#drawLine(held);
 	}
 
 	/** @param {HeldKey} key */
 	#drawLine({ holder, waiting, waiters = [] }) {
 		const name = nameOf(holder);
 		const first = waiters.slice(0, narrow.matches ? 2 : 4).map(nameOf);
+		// Without any names, the number above is enough.
+		this.#line.hidden = !name && !first.some(Boolean);
 		const line = JSON.stringify([name, holder.gone, waiting, first]);
 		if (this.#drawnLine === line) return;
 		this.#drawnLine = line;
-		// Without any names, the number above is enough.
-		this.#line.hidden = !name && !first.some(Boolean);
 		const chips = [holderChip(name, Boolean(holder.gone))];
 		if (waiting) chips.push(element("span", "gate"));
 		chips.push(...first.map((waiter, i) => chip("", waiter || "…", `number ${i + 1} in the queue`)));
@@ -50,16 +54,24 @@ export class Summary {
 
 /**
  * @param {HeldKey} key
- * @param {string} now
+ * @param {number} now
  */
 function factsOf(key, now) {
-	const age = duration(secondsBetween(key.since, now));
-	const left = secondsBetween(now, key.until);
+	const age = duration(secondsSince(key.since, now));
+	const left = secondsUntil(key.until, now);
 	const facts = [key.record ? `done, granted ${age} ago` : `held for ${age}`];
 	if (key.breaking) facts.push("broken softly");
 	facts.push(left > 0 ? `lease ends in ${duration(left)}` : "the lease has expired");
-	if (key.holders > 1) facts.push(`with ${count(key.holders - 1, "other holder", "other holders")}`);
+	if (key.share !== undefined) facts.push(sharingOf(key));
 	return facts.join(", ");
+}
+
+/** @param {HeldKey} key */
+function sharingOf(key) {
+	// Where the holders' shares differ, the smallest counts (SPEC.md 6.7). A share of 0 sets no limit.
+	const permits = Math.min(...[key, ...(key.others ?? [])].map((grant) => grant.share || Infinity));
+	if (permits === Infinity) return `read lock with ${count(key.holders, "holder", "holders")}`;
+	return `${number(key.holders)} of ${number(permits)} permits taken`;
 }
 
 /**

@@ -8,6 +8,9 @@ import { count } from "./format.js";
 // Characters that are invisible or change the order of others.
 const invisible = /[\p{C}\p{Zl}\p{Zp}\u115f\u1160\u3164\uffa0]|(?! )\p{Zs}/u;
 
+/** @param {string} text */
+export const hasInvisible = (text) => invisible.test(text);
+
 /**
  * Returns untrusted text as nodes, with invisible characters written out.
  * @param {string} text
