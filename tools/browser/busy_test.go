@@ -31,6 +31,7 @@ func TestABusyCluster(t *testing.T) {
 		ok(t, err)
 	}
 
+	t.Run("the first key is on the first screen", b.firstKeyIsOnTheFirstScreen)
 	t.Run("a key without waiters is found", b.keyWithoutWaitersIsFound)
 	t.Run("the named key comes first", b.namedKeyComesFirst)
 	t.Run("the named key needs no scan", b.namedKeyNeedsNoScan)

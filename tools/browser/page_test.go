@@ -438,8 +438,8 @@ func TestManyKeys(t *testing.T) {
 	}
 	p.shows("#list li:first-child summary", "311 waiting")
 	p.picture("many")
-	if !eval[bool](p, above("#charts", "#keys")) {
-		t.Error("the charts are not above the keys, where there is room")
+	if !eval[bool](p, onScreen("#nodes")) {
+		t.Error("the nodes are not beside the keys, where there is room")
 	}
 	p.do(click("#pause"))
 	p.shows("#feed", "Paused, data")
