@@ -44,6 +44,8 @@ func TestABusyCluster(t *testing.T) {
 	t.Run("a lease is judged by its own answer", b.leaseIsJudgedByItsOwnAnswer)
 	t.Run("shared keys show their permits", b.sharedKeysShowTheirPermits)
 	t.Run("commands name every key", b.commandsNameEveryKey)
+	t.Run("changes are in order", b.changesAreInOrder)
+	t.Run("old data is not green", b.oldDataIsNotGreen)
 }
 
 // look opens the page of a server on a laptop's screen. The query may be empty.

@@ -86,14 +86,14 @@ addEventListener("online", askNow);
 document.addEventListener("visibilitychange", () => {
 	if (!document.hidden) askNow();
 });
-setInterval(tick, 500);
+setInterval(tick, 250);
 
 watchSearch(drawSearch);
 watchPager(drawKeys);
 void follow({
 	onState: drawState,
 	onOverview(overview, before, afterGap) {
-		if (!afterGap && before?.started === overview.started) notePeers(before, overview);
+		notePeers(before, overview, afterGap);
 		noteRates(before, overview);
 		if (!feed.paused) drawSoon();
 	},

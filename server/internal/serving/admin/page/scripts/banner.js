@@ -26,7 +26,7 @@ const problems = new List(
 let headline = "";
 
 export function drawHeadline() {
-	set($("active-head"), feed.state === "lost" ? headline.replace(/ is active$/, " was active") : headline);
+	set($("active-head"), feed.state === "live" ? headline : headline.replace(" is ", " was "));
 }
 
 /** @param {Overview} overview */

@@ -6,7 +6,7 @@ import { clock } from "./format.js";
 import { List } from "./list.js";
 import { keyNodes, nameOf, shown } from "./text.js";
 
-/** @typedef {Change & { peer?: Peer, after?: string }} AnyChange */
+/** @typedef {Change & { peer?: Peer }} AnyChange */
 
 const fewChanges = 6;
 const mostPeerChanges = 20;
@@ -25,14 +25,17 @@ const list = new List(
 /**
  * Compares two successive overviews of one process. A change gets the time of the first one, to be listed
  * before events of the node in between: these are more often its consequence than its cause.
- * @param {Overview} before
+ * @param {Overview | null} before
  * @param {Overview} overview
+ * @param {boolean} afterGap
  */
-export function notePeers(before, overview) {
+export function notePeers(before, overview, afterGap) {
+	if (before?.node !== overview.node) peerChanges.length = 0; // they were seen by another node
+	if (afterGap || before?.started !== overview.started) return;
 	for (const peer of overview.cluster.peers) {
 		const old = before.cluster.peers.find((other) => other.id === peer.id);
 		if (!old || old.reachable === peer.reachable) continue;
-		peerChanges.unshift({ kind: peer.reachable ? "reachable" : "unreachable", time: overview.time, after: before.time, peer });
+		peerChanges.unshift({ kind: peer.reachable ? "reachable" : "unreachable", time: before.time, peer });
 	}
 	peerChanges.splice(mostPeerChanges);
 }
@@ -41,13 +44,10 @@ export function toggleAllChanges() {
 	showsAll = !showsAll;
 }
 
-/** @param {AnyChange} change */
-const timeOf = (change) => Date.parse(change.after ?? change.time);
-
 /** @param {Overview} overview */
 export function drawChanges(overview) {
 	/** @type {AnyChange[]} */
-	const known = [...overview.changes, ...peerChanges].sort((a, b) => timeOf(b) - timeOf(a));
+	const known = [...overview.changes, ...peerChanges].sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
 	const changes = showsAll ? known : known.slice(0, fewChanges);
 	/** @type {Map<string, number>} Several changes may have the same time. */
 	const seen = new Map();
@@ -67,7 +67,7 @@ export function drawChanges(overview) {
  * @param {Peer[]} peers
  */
 function makeChange(change, peers) {
-	const time = element("time", "", clock(change.time));
+	const time = element("time", "", (change.peer ? "~" : "") + clock(change.time));
 	time.dateTime = change.time;
 	const li = element("li", change.role ?? change.kind, time, ...describe(change, peers));
 	if (change.epoch) li.append(element("span", "soft", `, epoch ${change.epoch}`));

@@ -8,7 +8,8 @@ import { clearSecretField, signIn } from "./signin.js";
 /** @typedef {"connecting" | "live" | "stale" | "lost" | "paused" | "auth"} State */
 
 const askEvery = 1_000;
-const staleAfter = 4_000;
+// By default, a failover takes about a second.
+const staleAfter = 2_000;
 const firstRetry = 500;
 const lastRetry = 10_000;
 

@@ -6,7 +6,8 @@ import { duration } from "./format.js";
 
 export function drawTitle() {
 	const { state, overview } = feed;
-	const role = overview && state !== "lost" ? overview.role : state;
+	const isCurrent = state === "live" || state === "paused"; // a pause stops only the drawing
+	const role = overview && isCurrent ? overview.role : state;
 	document.title = `${role} · ${overview?.node ?? location.host} · Stile`;
 }
 
@@ -16,7 +17,7 @@ export function drawAge(drawnAt) {
 	const old = duration(Math.floor((now - drawnAt) / 1000));
 	const texts = {
 		connecting: "Connecting",
-		live: now - feed.arrivedAt < 2000 ? "Live, data under 2 s old" : `Live, data ${old} old`,
+		live: "Live, data under 2 s old",
 		stale: `No new data for ${old}`,
 		paused: `Paused, data ${old} old`,
 		lost: feed.overview ? `Lost, data ${old} old` : "Not connected",
