@@ -6,8 +6,8 @@ import { drawChanges, notePeers, toggleAllChanges } from "./scripts/changes.js";
 import { $, set } from "./scripts/dom.js";
 import { askNow, checkAge, feed, follow, togglePause } from "./scripts/feed.js";
 import { drawAge, drawTitle } from "./scripts/header.js";
-import { drawHistory } from "./scripts/history.js";
-import { drawKeys } from "./scripts/keys.js";
+import { drawHistory, forgetHistory } from "./scripts/history.js";
+import { drawKeys, forgetKeys } from "./scripts/keys.js";
 import { drawNodes } from "./scripts/nodes.js";
 import { rewind, watchPager } from "./scripts/pager.js";
 import { drawRates, noteRates } from "./scripts/rates.js";
@@ -29,9 +29,10 @@ function drawSoon() {
 function draw() {
 	const { overview } = feed;
 	// The pause may have begun since the frame was requested.
-	if (!overview || feed.paused || feed.state === "auth") return;
+	if (!overview || feed.paused) return;
 	drawnAt = feed.arrivedAt;
 	$("main").hidden = false;
+	$("pause").hidden = false;
 	set($("node"), overview.node);
 	drawBanner(overview);
 	drawNodes(overview);
@@ -51,10 +52,18 @@ function drawState() {
 	document.body.setAttribute("data-state", feed.state);
 	$("lost").hidden = feed.state !== "lost";
 	$("auth").hidden = feed.state !== "auth";
-	$("main").hidden = feed.state === "auth" || !feed.overview;
+	$("pause").setAttribute("aria-pressed", String(feed.paused));
+	if (!feed.overview) forget();
 	tick();
 	drawTitle();
 	drawHeadline();
+}
+
+function forget() {
+	$("main").hidden = true;
+	$("pause").hidden = true;
+	forgetKeys();
+	forgetHistory();
 }
 
 function drawSearch() {
@@ -66,8 +75,8 @@ function drawSearch() {
 
 $("pause").onclick = () => {
 	togglePause();
-	$("pause").setAttribute("aria-pressed", String(feed.paused));
-	if (!feed.paused && feed.overview) drawSoon();
+	drawState();
+	drawSoon();
 };
 // The page is not loaded again, which would forget the secret.
 $("other-view").onclick = (event) => {

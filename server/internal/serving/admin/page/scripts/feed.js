@@ -97,7 +97,7 @@ async function pollUntilFailure() {
 		feed.arrivedAt = performance.now();
 		failures = 0;
 		if (feed.state === "lost") announce("Connected again.");
-		if (feed.state === "auth") clearSecretField();
+		if (afterGap) clearSecretField();
 		enter(feed.paused ? "paused" : "live");
 		listener.onOverview(overview, before, afterGap);
 		await sleep(askEvery);
@@ -110,8 +110,10 @@ async function pollUntilFailure() {
  */
 async function recover(error) {
 	if (error instanceof Refused && error.code === "unauthorized") {
+		feed.overview = null; // the next secret may show less
 		enter("auth");
 		await signIn(hasSecret() ? error.message : "");
+		feed.paused = false;
 		return;
 	}
 	feed.problem = problemOf(error);

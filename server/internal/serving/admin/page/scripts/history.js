@@ -31,3 +31,5 @@ export function drawHistory() {
 	const more = past?.more ? `: the latest ${mostEnded}; “stile history” shows more` : "";
 	set($("history-note"), `past holders of keys${such}, seen by this node${more}`);
 }
+
+export const forgetHistory = () => poll.reset();

@@ -43,6 +43,11 @@ export function drawKeys() {
 	drawPager(found?.next);
 }
 
+export function forgetKeys() {
+	poll.reset();
+	list.show([]);
+}
+
 /**
  * Returns what is known so far, and asks the node if that is due.
  * @param {string} question

@@ -104,7 +104,10 @@ const charts = [
  * @param {Overview} overview
  */
 export function noteRates(before, overview) {
-	for (const chart of charts) chart.note(before ?? overview, overview);
+	for (const chart of charts) {
+		if (!before) chart.marks.clear();
+		chart.note(before ?? overview, overview);
+	}
 }
 
 /** @param {Overview} overview */
