@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/serving/admin/page"
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
@@ -119,7 +120,7 @@ func (s *Server) authorized(w http.ResponseWriter, r *http.Request, readOnly boo
 	isOfClients := s.cfg.ClientSecrets.Has([]byte(given))
 	switch {
 	case !ok:
-		s.refuseMissing(w, "a secret is missing (Authorization: Bearer): "+s.needed(readOnly))
+		s.refuseMissing(w, r, "a secret is missing (Authorization: Bearer): "+s.needed(readOnly))
 	case s.cfg.ReadSecrets.Has([]byte(given)):
 		// A read secret can't break locks even if --admin-secret-file has it too.
 		if !readOnly {
@@ -131,21 +132,31 @@ func (s *Server) authorized(w http.ResponseWriter, r *http.Request, readOnly boo
 	case isOfClients && readOnly && s.clientsMayRead():
 		return true
 	case isOfClients:
-		s.refuseMissing(w, "the secret is that of the clients: "+s.needed(readOnly))
+		s.refuseMissing(w, r, "the secret is that of the clients: "+s.needed(readOnly))
 	default:
 		s.refused[wrong].Add(1)
 		s.wrong.Add(source(r), []byte(given), time.Now())
 		s.logWrong.Log(s.cfg.Log, slog.LevelWarn, "admin request refused: wrong secret",
 			slog.String("remote", r.RemoteAddr), slog.String("path", r.URL.Path))
 		w.Header().Set("WWW-Authenticate", `Bearer realm="stile", error="invalid_token"`)
-		fail(w, http.StatusUnauthorized, "unauthorized", "the secret is wrong: "+s.needed(readOnly))
+		refuseSecret(w, r, "the secret is wrong: "+s.needed(readOnly))
 	}
 	return false
 }
 
-func (s *Server) refuseMissing(w http.ResponseWriter, message string) {
+func (s *Server) refuseMissing(w http.ResponseWriter, r *http.Request, message string) {
 	s.refused[missing].Add(1)
 	w.Header().Set("WWW-Authenticate", `Bearer realm="stile"`)
+	refuseSecret(w, r, message)
+}
+
+// refuseSecret answers a request whose secret is missing or wrong. The page gets no 401, because a browser takes
+// that status for a refusal of the password of a proxy in front of the node, and asks for that password again.
+func refuseSecret(w http.ResponseWriter, r *http.Request, message string) {
+	if r.Header.Get(page.Header) != "" {
+		writeJSON(w, http.StatusForbidden, failure{"unauthorized", message})
+		return
+	}
 	fail(w, http.StatusUnauthorized, "unauthorized", message)
 }
 

@@ -16,6 +16,9 @@ import (
 //go:embed page.html page.css page.js scripts/*.js icon.svg
 var files embed.FS
 
+// Header marks the requests of the page's scripts.
+const Header = "Stile-Page"
+
 // policy lets the page load only its own files, and keeps its script from inserting
 // text as HTML: clients choose keys and names.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +

@@ -48,6 +48,8 @@ export async function ask(route, parameters, abort) {
 	for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, String(value));
 	// With Prefer, a node with a large table answers from its last scan instead of waiting for the next.
 	const headers = new Headers({ Prefer: "wait=0" });
+	// The node then refuses a secret without the status 401, which would make the browser forget the password of a proxy.
+	headers.set("Stile-Page", "1");
 	// The secret has a header of its own: behind a proxy with a password, the browser sends
 	// that in Authorization. Header values are bytes, so the secret is encoded as UTF-8.
 	if (secret) headers.set("Stile-Secret", String.fromCharCode(...new TextEncoder().encode(secret)));
