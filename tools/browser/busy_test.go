@@ -33,6 +33,7 @@ func TestABusyCluster(t *testing.T) {
 
 	t.Run("the first key is on the first screen", b.firstKeyIsOnTheFirstScreen)
 	t.Run("a key without waiters is found", b.keyWithoutWaitersIsFound)
+	t.Run("a long paste is no key", b.longPasteIsNoKey)
 	t.Run("the named key comes first", b.namedKeyComesFirst)
 	t.Run("the named key needs no scan", b.namedKeyNeedsNoScan)
 	t.Run("matches are counted", b.matchesAreCounted)
@@ -45,6 +46,7 @@ func TestABusyCluster(t *testing.T) {
 	t.Run("shared keys show their permits", b.sharedKeysShowTheirPermits)
 	t.Run("commands name every key", b.commandsNameEveryKey)
 	t.Run("changes are in order", b.changesAreInOrder)
+	t.Run("a search follows a failover", b.searchFollowsAFailover)
 	t.Run("old data is not green", b.oldDataIsNotGreen)
 }
 

@@ -38,6 +38,25 @@ func (b busy) changesAreInOrder(t *testing.T) {
 	}
 }
 
+// A search hangs at the old active node, while the overview comes from the new one.
+func (b busy) searchFollowsAFailover(t *testing.T) {
+	var hasHung atomic.Bool
+	proxy := behind(t, b.Node(1).Admin, func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Path == "/keys" && !hasHung.Swap(true):
+			<-r.Context().Done()
+		case r.URL.Path == "/overview" && hasHung.Load():
+			answerEdited(w, r, b.Node(1), func(overview map[string]any) { overview["node"] = b.Node(2).Advertise })
+		default:
+			return true
+		}
+		return false
+	})
+	p := b.look(t, proxy, "?order=key&prefix=stock/1234")
+	waitFor(p, `/importer|failed/.test(document.querySelector('#keys').innerText)`)
+	p.lacks("#keys", "failed")
+}
+
 // The active node hangs, so its connections stay open.
 func (b busy) oldDataIsNotGreen(t *testing.T) {
 	paused := b.look(t, b.Node(1).Admin, "")

@@ -24,7 +24,7 @@ var screenshot = flag.String("screenshot", "", "the file for the manual's pictur
 // TestScreenshot sets up what the manual's picture shows. With make screenshot it also takes the picture.
 func TestScreenshot(t *testing.T) {
 	t.Parallel()
-	// At this width the keys stand above the charts, and a README shrinks the text only a little.
+	// At this width the nodes stand beside the keys, and a README shrinks the text only a little.
 	const width = 960
 	const key = "orders/42"
 	c := startCluster(t, 3)

@@ -2,6 +2,7 @@ package browser
 
 import (
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -20,6 +21,11 @@ func (b busy) keyWithoutWaitersIsFound(t *testing.T) {
 	p.shows("#list .key", "stock/1770", "stock/1779")
 	p.do(enter("#prefix", "stock/9"))
 	p.shows("#empty", "No key with this prefix is held.")
+}
+
+func (b busy) longPasteIsNoKey(t *testing.T) {
+	p := b.look(t, b.Node(1).Admin, "?prefix="+strings.Repeat("x", 256))
+	p.shows("#filter-error", "A key has at most 255 bytes")
 }
 
 // The key is behind 60 older keys that begin with its name, and one of those has a queue.

@@ -14,6 +14,7 @@ import { prefixProblem, search } from "./search.js";
 import { idOf } from "./text.js";
 
 const refreshEvery = 2_000;
+const refreshDuringScan = 500;
 
 /** @type {List<Sighting, KeyRow>} */
 const list = new List(
@@ -59,7 +60,7 @@ function find(question, overview) {
 		poll.reset();
 		return isInOverview ? topKeys(overview, search.order) : undefined;
 	}
-	const pause = poll.answer?.scan.scan_pending ? 0 : refreshEvery;
+	const pause = poll.answer?.scan.scan_pending ? refreshDuringScan : refreshEvery;
 	poll.update(question, pause, (signal) => findKeys({ ...search }, pager.start, signal));
 	return poll.answer;
 }

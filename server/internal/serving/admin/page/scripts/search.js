@@ -5,6 +5,7 @@ import { putInAddress, searchInAddress } from "./address.js";
 import { byId } from "./dom.js";
 
 const typingPause = 200;
+const longestKey = 255;
 
 const form = byId("filter", HTMLFormElement);
 const prefixField = byId("prefix", HTMLInputElement);
@@ -62,6 +63,8 @@ export const prefixParameter = ({ prefix, isHex }) => (prefix ? { [isHex ? "pref
 /** Returns what is wrong with the prefix, or an empty string. */
 export function prefixProblem() {
 	const { prefix, isHex } = search;
+	const bytes = isHex ? prefix.length / 2 : new TextEncoder().encode(prefix).length;
+	if (bytes > longestKey) return `A key has at most ${longestKey} bytes: enter only the key.`;
 	if (!isHex) return "";
 	if (/[^0-9a-f]/i.test(prefix)) {
 		return `“${prefix}” is not hexadecimal: with “hex” on, enter two digits, 0 to 9 or a to f, for each byte.`;
