@@ -6,6 +6,7 @@ import (
 )
 
 func TestThePageOffersASoftBreak(t *testing.T) {
+	t.Parallel()
 	c := startNode(t)
 	ok(t, c.Node(1).Start())
 	lock := acquire(t, connect(t, c, "worker/1"), `-it's;$(a)\b`)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestAnAccountSeesItsKeysAndHistory(t *testing.T) {
+	t.Parallel()
 	n := startNode(t).Node(1)
 	_, port, err := net.SplitHostPort(n.Admin)
 	ok(t, err)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestThePageShowsTheModeAndWholePodNames(t *testing.T) {
+	t.Parallel()
 	n := startNode(t).Node(1)
 	ok(t, n.Start())
 	var names []string

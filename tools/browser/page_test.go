@@ -69,6 +69,7 @@ func enqueue(t *testing.T, n *rig.Node, cl *client.Client, key string, place int
 
 // The pages of three nodes follow a failover and a failback.
 func TestFailover(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3)
 	browser := newBrowser(t)
 	var pages []*tab
@@ -255,6 +256,7 @@ func TestRates(t *testing.T) {
 
 // A node beyond loopback asks for its secret, and so does the page.
 func TestSecret(t *testing.T) {
+	t.Parallel()
 	c := startNode(t)
 	n := c.Node(1)
 	_, port, err := net.SplitHostPort(n.Admin)
@@ -290,6 +292,7 @@ func startNode(t *testing.T) *rig.Cluster {
 // The page works with many long keys and queues, on a phone, in dark mode, and by
 // keyboard.
 func TestManyKeys(t *testing.T) {
+	t.Parallel()
 	c := startNode(t)
 	n := c.Node(1)
 	ok(t, n.Start("--admin-secret-file="+secretFile(t, "for-admins")))

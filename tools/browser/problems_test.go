@@ -17,6 +17,7 @@ import (
 
 // The problems of a node are at the top of its page.
 func TestProblems(t *testing.T) {
+	t.Parallel()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	ok(t, err)
 	c := &x509.Certificate{

@@ -32,6 +32,7 @@ func behind(t *testing.T, admin string, guard func(http.ResponseWriter, *http.Re
 // A proxy in front of the node asks for a password of its own. The browser gives
 // that, and the page gives the node its secret, if the node asks for one.
 func TestProxyWithPassword(t *testing.T) {
+	t.Parallel()
 	browser := newBrowser(t)
 	guard := func(w http.ResponseWriter, r *http.Request) bool {
 		if _, password, _ := r.BasicAuth(); password != "open" {
@@ -62,6 +63,7 @@ func TestProxyWithPassword(t *testing.T) {
 // A login at a proxy ends while the page is open. The page says so, and does not
 // ask for the node's secret, which would not help.
 func TestProxyWithLogin(t *testing.T) {
+	t.Parallel()
 	n := startNode(t).Node(1)
 	ok(t, n.Start())
 	var refuses atomic.Int32 // with this status; 0: it does not

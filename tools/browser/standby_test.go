@@ -10,6 +10,7 @@ import (
 // What the page of a standby shows is that node's own, and says so once; that a
 // peer is lost and comes back, and that the role will go back to it, is said.
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 2, "--failback-delay=manual")
 	const key = "orders/42"
 	acquire(t, connect(t, c, "worker/0"), key)
@@ -49,6 +50,7 @@ func TestStandby(t *testing.T) {
 }
 
 func TestAStandbyNamesHoldersAndWaiters(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 2, "--failback-delay=manual")
 	const key = "orders/42"
 	acquire(t, connect(t, c, "worker/0"), key)
@@ -62,6 +64,7 @@ func TestAStandbyNamesHoldersAndWaiters(t *testing.T) {
 
 // A client that says no hello has no name, and only its connection to the active node tells its address.
 func TestAHolderWithoutAName(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 2, "--failback-delay=manual")
 	const key = "orders/42"
 	conn, err := rig.Dial(c.Node(1).Advertise)
@@ -78,6 +81,7 @@ func TestAHolderWithoutAName(t *testing.T) {
 
 // Through a standby's admin port the page shows the active node, also after a failover.
 func TestTheActiveNodeThroughAStandby(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, 3, "--failback-delay=manual")
 	p := open(t, newBrowser(t), c.Node(3).Admin, view(1280, 900))
 	p.shows("#active-reason", "This is node 2")

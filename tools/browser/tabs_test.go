@@ -5,6 +5,7 @@ import "testing"
 // More pages of one node are open than a browser makes connections to a server,
 // six with HTTP/1.1. Each page is live, and finds keys.
 func TestManyPages(t *testing.T) {
+	t.Parallel()
 	c := startNode(t)
 	n := c.Node(1)
 	ok(t, n.Start())

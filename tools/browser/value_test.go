@@ -7,6 +7,7 @@ import (
 )
 
 func TestAValueStaysText(t *testing.T) {
+	t.Parallel()
 	n := startNode(t).Node(1)
 	ok(t, n.Start())
 	conn, err := rig.Dial(n.Advertise)
