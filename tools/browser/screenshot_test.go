@@ -50,12 +50,14 @@ func TestScreenshot(t *testing.T) {
 	p.shows("#list .key", key, "reports/daily")
 	// A click would leave the mouse's highlight in the picture.
 	eval[bool](p, `document.querySelector('#list details').open = true`)
-	p.shows("#list .detail", strconv.FormatUint(lock.Token(), 10))
+	p.shows("#list .detail", strconv.FormatUint(lock.Token(), 10), "This node remembers none.")
 	if *screenshot == "" {
 		return
 	}
 
 	// The picture ends below the keys, and has twice the pixels for dense screens.
+	// Its edge would cut through the changes.
+	eval[string](p, `document.querySelector('#changes').parentElement.style.visibility = 'hidden'`)
 	height := eval[int64](p, `Math.ceil(document.querySelector('#list').getBoundingClientRect().bottom + scrollY) + 16`)
 	p.do(chromedp.EmulateViewport(width, height, chromedp.EmulateScale(2)))
 	taken, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
