@@ -58,7 +58,10 @@ func (b busy) unfoldedKeyStays(t *testing.T) {
 
 	waiter.release(key, strings.Fields(granted)[2])
 	p.shows("#list [open]", key+" free", "by waiter", "by holder")
+	// Folding must not bring back the holder from before the key was unfolded.
+	eval[bool](p, `(details => (details.ontoggle = () => window.folded = details.innerText, true))(document.querySelector('#list [open]'))`)
 	p.do(click("#list [open] summary"))
+	waitFor(p, `window.folded?.includes('free') === true`)
 	waitFor(p, `!document.querySelector('#list').innerText.includes('watched/1')`)
 	if !eval[bool](p, `document.querySelector('#keys').contains(document.activeElement)`) {
 		t.Error("the focus has left the keys with the folded key")

@@ -26,13 +26,13 @@ export class KeyRow {
 	/** @param {Sighting} listed */
 	constructor(listed) {
 		const { key } = listed;
-		this.listed = listed;
+		this.sighting = listed;
 		this.#summary = new Summary(key);
 		this.#past = new PastHolders(key);
 		const name = element("bdi", "key", ...keyNodes(key));
 		const body = element("div", "detail", name, this.#problem, this.#detail.element, this.#past.element);
 		this.#details = element("details", "", this.#summary.element, body);
-		this.#details.addEventListener("toggle", () => this.update(this.listed));
+		this.#details.addEventListener("toggle", () => this.update(this.sighting));
 		this.element = element("li", "", this.#details);
 	}
 
@@ -42,7 +42,7 @@ export class KeyRow {
 
 	/** @param {Sighting} listed */
 	update(listed) {
-		this.listed = listed;
+		this.sighting = listed;
 		if (this.isUnfolded()) this.#poll.update(idOf(listed.key), refreshEvery, (signal) => load(listed.key, signal));
 		else this.#poll.reset();
 		this.#draw();
@@ -50,11 +50,11 @@ export class KeyRow {
 
 	#draw() {
 		const { answer, problem } = this.#poll;
-		const sighting = answer?.sighting ?? this.listed;
-		this.#summary.draw(sighting);
+		if (answer) this.sighting = answer.sighting;
+		this.#summary.draw(this.sighting);
 		if (!this.isUnfolded()) return;
 		set(this.#problem, problem && `This key may have changed: ${problem}.`);
-		this.#detail.draw(sighting);
+		this.#detail.draw(this.sighting);
 		this.#past.draw(answer?.past ?? problem);
 	}
 }

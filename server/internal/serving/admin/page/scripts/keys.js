@@ -72,7 +72,7 @@ function find(question, overview) {
 function withUnfolded(sightings) {
 	const shown = sightings.filter((sighting) => !list.rows.get(idOf(sighting.key))?.isUnfolded());
 	for (const [place, row] of [...list.rows.values()].entries()) {
-		if (row.isUnfolded()) shown.splice(place, 0, row.listed);
+		if (row.isUnfolded()) shown.splice(place, 0, row.sighting);
 	}
 	return shown;
 }
