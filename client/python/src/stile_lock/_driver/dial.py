@@ -19,7 +19,7 @@ from .plaintext import PlaintextRule
 from .runtime import call_blocking, monotonic
 from .settings import Settings
 from .threads import start_helper
-from .tls import wrap
+from .tls import shake_hands, wrap
 
 PREPARE_WITHIN = 30.0  # for a name lookup, and for the secret (SPEC.md 13.2)
 
@@ -141,11 +141,10 @@ class Dialler:
             if tls := self._settings.tls:
                 with fork.not_during(f"the TLS handshake with {host}"):
                     context = call_blocking(tls) if callable(tls) else tls
-                    sock.settimeout(max(0.001, end - monotonic()))
                     self.sockets.discard(sock)
                     sock = wrap(context, sock, host)
                     self.sockets.add(sock)
-                    sock.do_handshake()
+                    shake_hands(sock, end)
             sock.setblocking(False)
         except BaseException:
             self.sockets.discard(sock)

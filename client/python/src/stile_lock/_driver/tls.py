@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import selectors
 import socket
 import ssl
 from typing import Any
 
-from .runtime import patched_gevent
+from .runtime import monotonic, patched_gevent
 
 UNFIT_CONTEXT = (
     "the TLS context does not fit the module ssl, which a library such as gevent has patched: patch before any other "
@@ -32,6 +33,29 @@ def wrap(context: ssl.SSLContext, sock: socket.socket, host: str) -> ssl.SSLSock
         return context.wrap_socket(sock, server_hostname=name, do_handshake_on_connect=False)
     except (TypeError, RecursionError) as why:
         raise ValueError(f"{UNFIT_CONTEXT} ({why})") from why
+
+
+def shake_hands(sock: ssl.SSLSocket, end: float) -> None:
+    """Waits outside of do_handshake, in which truststore holds a mutex that all sockets of the context share."""
+    sock.setblocking(False)
+    while event := _continue_handshake(sock):
+        with selectors.DefaultSelector() as selector:
+            selector.register(sock, event)
+            left = end - monotonic()
+            if left <= 0:
+                raise TimeoutError("the TLS handshake has timed out")
+            selector.select(left)
+
+
+def _continue_handshake(sock: ssl.SSLSocket) -> int:
+    """Returns the event that the handshake waits for, or 0 if it is complete."""
+    try:
+        sock.do_handshake()
+    except ssl.SSLWantReadError:
+        return selectors.EVENT_READ
+    except ssl.SSLWantWriteError:
+        return selectors.EVENT_WRITE
+    return 0
 
 
 def _predates_gevent(context: ssl.SSLContext) -> bool:
