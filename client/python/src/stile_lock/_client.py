@@ -53,6 +53,7 @@ from ._machine.query import Change, Look
 from ._machine.resume import Resume
 from ._machine.several import AcquireAll
 from ._once import OnceResult
+from ._overrun import Overrun
 from ._skip import SkipIfBusy, SkippingWait, skipping_wait
 from ._unused import Unused
 from ._work import Unfinished, check_items, check_result, check_synchronous
@@ -93,19 +94,21 @@ def run(work: Callable[[Lock], object], lock: Lock) -> object:
     return result
 
 
-class Loss:
+class Loss(Overrun):
     """Tells threads that a lock is lost. The event is created on demand: that is slow, and few callers use it."""
 
+    advice = "let the work check lock.lost between its steps, and return when that is set"
+
     def __init__(self) -> None:
-        self._lost = False
         self._events: list[threading.Event] = []  # if two threads each create one, the first counts
         self._set: Callable[[], None] | None = None
         self.also: Callable[[], None] | None = None
 
     def notify(self) -> None:
-        self._lost = True
+        self.lost = True
         if self.also:
             self.also()
+        self._schedule_warning()
         if self._set:
             self._set()
 
@@ -113,7 +116,7 @@ class Loss:
         if not self._events:
             self._events.append(threading.Event())
             self._set = for_this_thread(self._events[0].set)
-        if self._lost:
+        if self.lost:
             self._events[0].set()
         return self._events[0]
 
@@ -145,6 +148,7 @@ class Hold(BaseHold):
         self._release(None, False)
 
     def _release(self, within: float | None, fast: bool) -> None:
+        self._end_work()
         if self._released:
             return
         if self._spans and self._postpone():

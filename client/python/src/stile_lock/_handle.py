@@ -26,7 +26,7 @@ from ._machine.keep import Keep
 from ._machine.machine import Machine
 from ._machine.timers import NEVER
 from ._unused import Unused
-from ._work import spans_of
+from ._work import is_running, spans_of
 
 T = TypeVar("T")
 H = TypeVar("H", bound="BaseHold")
@@ -248,6 +248,12 @@ class BaseHold(Guarded):
         if self._entered:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
+        self._loss.begin_work(self._driver, self._leases)
+
+    def _end_work(self) -> None:
+        """The block has ended, or its user has given the lock up. A future that it has returned is still work."""
+        if not (self._spans and any(map(is_running, self._spans))):
+            self._loss.end_work()
 
     def _outlast(self, func: Callable[..., object], result: T, awaited: bool) -> T:
         """Returns the result of a decorated function, unless its work would run without the lock."""
@@ -366,6 +372,7 @@ class BaseHold(Guarded):
 
     def _release_later(self) -> None:
         """Releases the lock in the background, unless its release has begun. A failure is logged."""
+        self._end_work()
         if self._released or (self._spans and self._postpone()):
             return
         if self._outers:
@@ -390,6 +397,7 @@ class BaseHold(Guarded):
         for grant in () if self._outers else self._grants:
             if not self._released:
                 grant.forgotten = True
+                self._loss.end_work()
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:
@@ -482,6 +490,7 @@ class BaseLock(BaseHold):
         waiter = Waiter() if waits else None
         try:
             self._released = True
+            self._loss.end_work()
             self._report_end()
         finally:
             self._driver.post(functools.partial(self._pass_on, waiter))

@@ -11,10 +11,12 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any, Literal
 
+from . import _overrun
 from ._driver.runtime import running_loop
 from ._private import unsupported
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
+CANCEL_AGAIN = 1.0  # a library may swallow a cancellation, as asyncio.wait_for does in Python 3.11
 _ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
@@ -28,19 +30,20 @@ class _Event(asyncio.Event):
         return await super().wait()
 
 
-class Loss:
+class Loss(_overrun.Overrun):
     """Sets the events of a lock, and cancels the block that runs under it."""
 
-    __slots__ = ("_cancelling", "_events", "_generator", "_loop", "_task", "also", "cancelled", "lost")
+    advice = "let the work pass CancelledError on, and check lock.held in loops that retry or catch errors"
+    cancellations = 0  # those of the block's task that the loss has made, and that nobody has taken back
+    _is_told = False  # the block's loop has heard of the loss
+    _pause = 0.0  # between the next cancellation and the one after it
 
     def __init__(self) -> None:
-        self.lost = False
         self._events: dict[asyncio.AbstractEventLoop | None, _Event] = {}
         self._loop: asyncio.AbstractEventLoop | None = None  # that of the block
         self._task: asyncio.Task[Any] | None = None
         self._generator: FrameType | None = None
-        self.cancelled = False  # the loss has cancelled the block
-        self._cancelling = 0
+        self._cancelling = 0  # the cancellations that the task had before
         self.also: Callable[[], None] | None = None
 
     def event(self) -> asyncio.Event:
@@ -53,6 +56,7 @@ class Loss:
     def notify(self) -> None:
         """Runs in the I/O thread."""
         self.lost = True
+        self._schedule_warning()
         for loop, event in list(self._events.items()):
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 if loop := loop or event.loop:
@@ -61,7 +65,7 @@ class Loss:
                     event.set()
         if loop := self._loop:
             with contextlib.suppress(RuntimeError):
-                loop.call_soon_threadsafe(self._cancel)
+                loop.call_soon_threadsafe(self._cancel_first)
         if self.also:
             self.also()
 
@@ -79,29 +83,63 @@ class Loss:
         """Whether the block may await while it is being closed: a generator may, inside of its loop."""
         return self._generator is not None and running_loop() is not None
 
+    def _cancel_first(self) -> None:
+        if not self._is_told:  # each key of a set reports its own loss
+            self._is_told, self._pause = True, _overrun.STOP_WITHIN
+            self._cancel()
+
+    def _cancel_again(self) -> None:
+        """While the lease runs, a release after a clean-up that was cut short would be too early (SPEC.md 13.32)."""
+        if self._is_unprotected():
+            self._cancel()
+        elif self._loop and self._work:
+            self._loop.call_later(CANCEL_AGAIN, self._cancel_again)
+
     def _cancel(self) -> None:
-        if self._loop is None or self.cancelled:  # each key of a set reports its own loss
-            return
-        if self._generator:
+        if self._loop and self._generator:
             search_soon(self._loop, self)
         elif self._task:
-            self.cancelled = self._task.cancel()
+            self._cancel_task(self._task)
+
+    def _cancel_task(self, task: asyncio.Task[Any]) -> None:
+        self.cancellations = self._in_force(task)
+        if task.cancel():
+            self.cancellations += 1
+            task.get_loop().call_later(self._pause, self._cancel_again)
+            self._pause = CANCEL_AGAIN
 
     def cancel_generator(self, tasks: dict[FrameType, asyncio.Task[Any]]) -> bool:
         """Cancels the task that runs the block's generator. Returns False if the search for that task must go on."""
-        if self._generator is None or self.cancelled:
+        if self._generator is None:
             return True
-        self._task = tasks.get(self._generator)
-        if self._task is None:
+        task = tasks.get(self._generator)
+        if task is None:
             return False  # between two items; cancelling the consumer would end it without a word
-        self._cancelling = self._task.cancelling()
-        self.cancelled = self._task.cancel()
+        if task is not self._task or not self.cancellations:
+            self._take_back()
+            self._task, self._cancelling = task, task.cancelling()
+        self._cancel_task(task)
         return True
 
     def leave(self) -> bool:
         """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
-        task, self._loop, self._task, self._generator = self._task, None, None, None
-        return self.cancelled and task is not None and task.uncancel() <= self._cancelling
+        only_ours = self.cancellations > 0 and self._take_back()
+        self._loop = self._task = self._generator = None
+        return only_ours
+
+    def _in_force(self, task: asyncio.Task[Any]) -> int:
+        """Counts the cancellations of the loss. Work that suppresses a cancellation may have called uncancel."""
+        return max(0, min(self.cancellations, task.cancelling() - self._cancelling))
+
+    def _take_back(self) -> bool:
+        """Takes the cancellations of the loss back. Returns whether the task has had no others in the block."""
+        task = self._task
+        if task is None:
+            return False
+        for _ in range(self._in_force(task)):
+            task.uncancel()
+        self.cancellations = 0
+        return task.cancelling() <= self._cancelling
 
 
 _unsearched: dict[asyncio.AbstractEventLoop, dict[Loss, None]] = {}

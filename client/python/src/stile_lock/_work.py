@@ -146,5 +146,10 @@ class _Pending(Span):
             future.add_done_callback(lambda _: ended())
 
 
+def is_running(span: Span) -> bool:
+    """Whether the span is a future that is not done."""
+    return isinstance(span, _Pending) and not span.over and (span.watched or span.is_open())
+
+
 def name_of(func: Callable[..., object]) -> str:
     return getattr(func, "__qualname__", None) or repr(func)

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from .._machine.call import Call
 from .._machine.warning import Repeats
-from .queue import BackgroundQueue, call_foreign
+from .queue import BackgroundQueue, Delayed, call_foreign
 from .runtime import in_hub, monotonic
 from .threads import in_own_thread
 
@@ -33,6 +33,16 @@ class Log:
         """Queues a line, and does not wait."""
         if self._admits(level, message):
             self._queue(self._record(level, message, values, error))
+
+    def add_later(self, delay: float, level: int, message: str, *values: object) -> Delayed:
+        """Has a line written after the delay, unless it is cancelled. Until then the queue's thread outlasts closing."""
+
+        def write() -> None:
+            if self._admits(level, message):
+                self._logger.handle(make())
+
+        make = self._record(level, message, values, None)
+        return self.queue.put_later(delay, write)
 
     def tell(self, level: int, message: str, *values: object, error: BaseException | None = None) -> None:
         """Writes a line that the caller's own call has caused."""

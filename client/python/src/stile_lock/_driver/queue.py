@@ -35,11 +35,28 @@ def call_foreign(function: Callable[[], object], caught: type[BaseException] = E
             traceback.print_exc()  # as logging does with the error of a handler
 
 
+class Delayed:
+    """A function that a queue runs at a time."""
+
+    def __init__(self, queue: BackgroundQueue, when: float, function: Callable[[], object]) -> None:
+        self._queue, self.when = queue, when
+        self.function: Callable[[], object] | None = function
+
+    def cancel(self) -> None:
+        """A function whose time has come still runs, even if the queue's thread is late."""
+        if monotonic() < self.when:
+            self.function = None
+            self._queue.wake()
+        elif self.function:
+            self._queue.put(lambda: None)  # so that a wait for the present tasks includes the function
+
+
 class BackgroundQueue:
     """Runs functions in their order. Between start and stop it has a thread, and otherwise their callers run them."""
 
     def __init__(self) -> None:
         self.tasks: deque[Callable[[], object]] = deque()
+        self._delayed: deque[Delayed] = deque()
         self._began: float | None = None  # of the task that runs
         self._pid = 0  # of the process in which the thread runs
         self._stopped = self._hub_stays = False
@@ -53,7 +70,7 @@ class BackgroundQueue:
 
     def stop(self) -> None:
         if self._pid and not sys.is_finalizing():
-            self.put(self._end)
+            self.put_last(self._end)
 
     def put(self, function: Callable[[], object]) -> None:
         """Has the function called with the present context variables. It is safe in any thread."""
@@ -61,10 +78,28 @@ class BackgroundQueue:
             call_foreign(function)
             return
         self.tasks.append(functools.partial(contextvars.copy_context().run, function))
-        with contextlib.suppress(ValueError):  # gevent's hub is destroyed
-            self._wake()
+        self.wake()
         if not self._pid:
             self._run_rest()
+
+    def wake(self) -> None:
+        if self._pid == os.getpid() and not sys.is_finalizing():
+            with contextlib.suppress(ValueError):  # gevent's hub is destroyed
+                self._wake()
+
+    def put_later(self, delay: float, function: Callable[[], object]) -> Delayed:
+        """Has the queue's thread call the function after the delay, and after the earlier functions of this method."""
+        delayed = Delayed(self, monotonic() + delay, function)
+        self._delayed.append(delayed)
+        self.wake()
+        return delayed
+
+    def put_last(self, function: Callable[[], object]) -> None:
+        """Is put, but only when every delayed function has run or was cancelled."""
+        if self._delayed:
+            self.put_later(0.0, functools.partial(self.put, function))
+        else:
+            self.put(function)
 
     def patience(self) -> float:
         """How long a wait for the present tasks may last. It is 0 without tasks, and once a task has taken WAIT."""
@@ -93,10 +128,11 @@ class BackgroundQueue:
             while not self._stopped:
                 if self._pid != os.getpid():  # under eventlet this is a greenlet, which survives a fork
                     threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
+                pause = self._take_due()
                 if not self.tasks:
                     # gevent raises these here if they end a greenlet that a log handler or the hook has started.
                     with contextlib.suppress(SystemExit, KeyboardInterrupt):
-                        asleep.acquire(True, LONGEST_SLEEP)
+                        asleep.acquire(True, pause)
                     continue
                 with fork.not_during(what):
                     self._began = monotonic()
@@ -109,6 +145,19 @@ class BackgroundQueue:
         while self._hub_stays:
             time.sleep(WAIT)
             self._end()
+
+    def _take_due(self) -> float:
+        """Makes a delayed function that is due the next task. Returns how long the thread may sleep."""
+        while self._delayed:
+            first = self._delayed[0]
+            function, left = first.function, first.when - monotonic()
+            if function and left > 0:
+                return left
+            self._delayed.popleft()
+            if function:
+                self.tasks.appendleft(function)
+                break
+        return LONGEST_SLEEP
 
     def _end(self) -> None:
         self._stopped = True
