@@ -207,7 +207,7 @@ def test_the_release_at_the_end_of_the_block_is_not_cancelled(run: Run, monkeypa
 
 
 async def to_the_end(clean_up: Callable[[], Awaitable[None]]) -> None:
-    """Is the loop that the README shows."""
+    """Is the loop that the changelog shows."""
     work = asyncio.ensure_future(clean_up())
     while not work.done():
         with contextlib.suppress(asyncio.CancelledError):

@@ -10,6 +10,7 @@ from concurrent.futures import Future
 from typing import Any
 
 import pytest
+from test_cycles import broken
 from test_direct import until
 from test_hosts import run
 
@@ -107,12 +108,13 @@ def test_each_form_warns_once(locks: stile.Client, warnings: Callable[[], list[s
 def test_each_asynchronous_form_warns_once_also_if_it_blocks_the_loop(
     node: Server, warnings: Callable[[], list[str]], form: str
 ) -> None:
+    locks = stile.AsyncClient(node.addresses, retry_for=60)
+
     async def work(lock: Any = None) -> None:
         lose(lock or locks.current_lock())
         until(warnings)
         locks._stop()
 
-    locks = stile.AsyncClient(node.addresses, retry_for=60)
     with contextlib.suppress(stile.LeaseLost):
         asyncio.run(FORMS[form](locks, work) if form in FORMS else in_an_async_block(BLOCKS[form](locks), work))
     close_and_drain(locks)
@@ -127,7 +129,7 @@ def fail(*_: object) -> None:
 
 CAUSES: dict[str, Callable[[stile.Client, Server, stile.Lock], object]] = {
     "max_hold": lambda locks, node, lock: None,
-    "break": lambda locks, node, lock: (node.break_lock("door"), lock.keep()),
+    "break": lambda locks, node, lock: broken(node, lock).keep(),
     "expiry": lambda locks, node, lock: expire(lock),
     "token": lambda locks, node, lock: locks.release("door", lock.token),
     "close": lambda locks, node, lock: locks.close(),

@@ -199,9 +199,15 @@ class Hold(BaseHold):
                     lock._outlast_writes(around.transaction.database)
 
     def __enter__(self) -> Self:
-        self._enter()
-        self._guard(self._cut_short)
-        return self
+        is_first = not self._entered
+        try:
+            self._enter()
+            self._guard(self._cut_short)
+            return self
+        except BaseException:
+            if is_first:  # otherwise the lock belongs to another block
+                self._cut_short()
+            raise
 
     @guarded
     def __exit__(
@@ -613,10 +619,16 @@ class Client(BaseClient):
         acquired = self._acquire_all(driver, missing, wait_ms, lease_ms, permits, data, limit)
         if not outers:
             return acquired
+        whole = None
         try:
-            return LockSet._reenter(named, outers | dict.fromkeys(missing, acquired), Loss())
-        finally:
+            whole = LockSet._reenter(named, outers | dict.fromkeys(missing, acquired), Loss())
             acquired._release_later()  # that waits for the release of the whole set
+            return whole
+        except BaseException:
+            if whole:
+                whole._release_later()
+            acquired._release_later()
+            raise
 
     def _acquire_all(
         self,
@@ -762,7 +774,8 @@ class Client(BaseClient):
             began = None
             is_short = False
             try:
-                with self._acquire(key, None, lease, True, permits, value, max_hold, leads=True) as lock:
+                term = Block(lambda: self._acquire(key, None, lease, True, permits, value, max_hold, leads=True))
+                with term as lock:
                     began, lock._fast = monotonic(), False
                     lock._watched = ()  # the next term would wait for its own transaction
                     if not self._closed:
@@ -833,15 +846,19 @@ class Client(BaseClient):
             if self._hook:
                 self._hook.failed(key, began, error)
             raise
-        if lock:
+        if lock is None:
+            self._not_run(key, began, call)
+            return call.result
+        try:
             lock._fast = False
             with Job(key, call, lock) as job, lock:
                 lock._watched = ()  # after a failure, the next try would wait for its own transaction
                 check_items(work, run(work, lock), awaited=False)
                 if last := job.succeeded():
                     lock._keep(last, last=True)
-        else:
-            self._not_run(key, began, call)
+        except BaseException:
+            lock._release_later()  # an interrupt may have come before the block
+            raise
         return call.result
 
     def close(self) -> None:

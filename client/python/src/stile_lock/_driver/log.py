@@ -35,7 +35,7 @@ class Log:
             self._queue(self._record(level, message, values, error))
 
     def add_later(self, delay: float, level: int, message: str, *values: object) -> Delayed:
-        """Has a line written after the delay, unless it is cancelled. Until then the queue's thread outlasts closing."""
+        """Has a line written after the delay, even if the client is closed by then."""
 
         def write() -> None:
             if self._admits(level, message):
