@@ -4,7 +4,7 @@ import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
 import { warningsPrinted } from "./driver/log.js";
-import { type ClosedError, LeaseLostError, StileError } from "./errors.js";
+import { ClosedError, LeaseLostError, StileError } from "./errors.js";
 import type { Emit } from "./events.js";
 import { isError, messageOf } from "./foreign.js";
 import { checkResult } from "./lazy.js";
@@ -15,11 +15,12 @@ import { Keep } from "./machine/keep.js";
 import type { Entry } from "./machine/list.js";
 import { FastRelease } from "./machine/second-try.js";
 import { toLease, toValue } from "./options.js";
+import { Overrun, watchUsing } from "./overrun.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
 
 /** Signals the loss of a lock. The signal is created on demand: that is slow, and not every caller uses it. */
-class Loss {
+class Loss extends Overrun {
 	reason: LeaseLostError | undefined;
 	report: Report | undefined;
 	private controller: AbortController | undefined;
@@ -42,9 +43,10 @@ class Loss {
 	}
 
 	/** `thrown` has the cause if the client has failed. */
-	tell(grant: Grant, thrown: { cause: unknown } | undefined): void {
+	tell(grant: Grant, key: string, thrown: { cause: unknown } | undefined): void {
 		const why = grant.why || grant.explain("its lease is about to end");
 		this.reason = Object.assign(new LeaseLostError(`${grant.name} was lost: ${why}`), thrown);
+		this.told(key);
 		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);
 	}
@@ -83,9 +85,9 @@ export class Lock implements AsyncDisposable {
 		this.token = BigInt(grant.token);
 		this.shared = shared;
 		// The grant must not refer to this object, or it would never be collected.
-		const loss = new Loss();
+		const loss = new Loss(driver);
 		this.#loss = loss;
-		grant.hold(renew, () => loss.tell(grant, driver.failure.thrown), leads, maxHoldMs);
+		grant.hold(renew, () => loss.tell(grant, key, driver.failure.thrown), leads, maxHoldMs);
 		// A WeakRef is slow, and the lock of a block can't be forgotten: see Driver.working.
 		grant.handle = isForBlock ? undefined : new WeakRef(this);
 	}
@@ -161,6 +163,11 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/** @internal */
+	beginWork(): void {
+		this.#loss.beginWork();
+	}
+
+	/** @internal */
 	get firstKey(): string {
 		return this.key;
 	}
@@ -197,6 +204,7 @@ export class Lock implements AsyncDisposable {
 			this.#untie();
 		}
 		this.#released = Promise.resolve();
+		this.#loss.endWork();
 		await ended<void>(this.#driver, (resolve, reject) => {
 			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()), toValue(record));
 			this.#driver.act((_, now) => (record ? this.#grant.finish(keep, now) : this.#grant.leave(keep, now)));
@@ -220,6 +228,7 @@ export class Lock implements AsyncDisposable {
 			this.#postponeEnd(() => this.#driver.act((_, now) => this.#grant.detach(now)));
 			this.#released = Promise.resolve();
 		}
+		this.#loss.endWork();
 		return { key: this.key, token: String(this.token) };
 	}
 
@@ -316,7 +325,13 @@ export class Lock implements AsyncDisposable {
 	 * @internal
 	 */
 	async run<T>(work: (lock: Lock) => T | Promise<T>, stop?: AbortSignal): Promise<T> {
-		const interrupt = () => this.#loss.interrupt(stop?.reason);
+		const interrupt = () => {
+			// A leader that is stopped by its own signal keeps its lock, but closing takes the lock away.
+			if (stop?.reason instanceof ClosedError) {
+				this.#loss.told(this.key);
+			}
+			this.#loss.interrupt(stop?.reason);
+		};
 		stop?.addEventListener("abort", interrupt);
 		try {
 			const unlessStopped = () => {
@@ -335,6 +350,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#release(isFast: boolean): Promise<void> {
+		this.#loss.endWork();
 		const held = this.#grant.leftMs(monotonic()) > 0;
 		if (this.#grant.isReleasedByToken) {
 			this.#wasLostAtRelease = true;
@@ -397,9 +413,12 @@ export class Lock implements AsyncDisposable {
 	}
 }
 
+watchUsing(Lock.prototype);
+
 type Held = Pick<Lock, "held" | "signal" | "release"> & {
 	readonly firstKey: string;
 	readonly lossAtRelease: LeaseLostError | undefined;
+	beginWork(): void;
 	endBlock(): Promise<void>;
 };
 
@@ -423,6 +442,7 @@ export async function runAndRelease<L extends Held, T>(
 		if (!lock.held) {
 			await lock.release(); // throws: the event loop was blocked since the grant
 		}
+		lock.beginWork();
 		result = await work(lock);
 		const warning = checkResult(result);
 		if (warning) {

@@ -1,20 +1,28 @@
 /** Several locks that are taken and released together (SPEC.md 13.21). */
+import type { Driver } from "./driver/driver.js";
 import { LeaseLostError } from "./errors.js";
 import type { Emit } from "./events.js";
 import type { Lock } from "./lock.js";
+import { Overrun, watchUsing } from "./overrun.js";
 
 /** The locks of `acquireAll` or `lockAll`. They are renewed until they are released, as long as you keep this object. */
 export class LockSet implements AsyncDisposable {
 	readonly #locks: Lock[] = [];
 	readonly #tokens = new Map<string, bigint>();
 	readonly #loss = new AbortController();
+	readonly #overrun: Overrun;
 	#released: Promise<void> | undefined;
+
+	/** @internal */
+	constructor(driver: Driver) {
+		this.#overrun = new Overrun(driver);
+	}
 
 	/** @internal */
 	add(lock: Lock): void {
 		this.#locks.push(lock);
 		this.#tokens.set(lock.key, lock.token);
-		forward(lock.signal, this.#loss);
+		forward(lock, this.#loss, this.#overrun);
 	}
 
 	/** @internal */
@@ -40,6 +48,11 @@ export class LockSet implements AsyncDisposable {
 	}
 
 	/** @internal */
+	beginWork(): void {
+		this.#overrun.beginWork();
+	}
+
+	/** @internal */
 	get firstKey(): string {
 		return this.#locks[0]?.key ?? "";
 	}
@@ -55,6 +68,7 @@ export class LockSet implements AsyncDisposable {
 	 * @throws what `Lock.release` throws, a LeaseLostError before any other. Further errors are in its `cause`
 	 */
 	release(): Promise<void> {
+		this.#overrun.endWork();
 		this.#released ??= allReleased(this.#locks.map((lock) => lock.release()));
 		this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
 		return this.#released;
@@ -62,14 +76,18 @@ export class LockSet implements AsyncDisposable {
 
 	/** @internal */
 	endBlock(): Promise<void> {
+		this.#overrun.endWork();
 		return this.#released ?? allReleased(this.#locks.map((lock) => lock.endBlock()));
 	}
 
 	/** Releases the locks at the end of `await using`. As with a single lock, it throws LeaseLostError after a loss. */
 	async [Symbol.asyncDispose](): Promise<void> {
+		this.#overrun.endWork();
 		await allReleased(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
 	}
 }
+
+watchUsing(LockSet.prototype);
 
 async function allReleased(releases: Promise<void>[]): Promise<void> {
 	const results = await Promise.allSettled(releases);
@@ -84,9 +102,13 @@ async function allReleased(releases: Promise<void>[]): Promise<void> {
 }
 
 /** The listener must not refer to the set, or forgotten locks would never be collected. */
-function forward(signal: AbortSignal, to: AbortController): void {
-	if (signal.aborted) {
+function forward({ key, signal }: Lock, to: AbortController, overrun: Overrun): void {
+	const tell = () => {
+		overrun.told(key);
 		to.abort(signal.reason);
+	};
+	if (signal.aborted) {
+		tell();
 	}
-	signal.addEventListener("abort", () => to.abort(signal.reason));
+	signal.addEventListener("abort", tell);
 }
