@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from test_aio import Run, run
-from test_overrun import SOON, STILL_RUNS, expire, lose
+from test_overrun import SOON, STILL_RUNS, exceed_max_hold, expire, lose
 
 import stile_lock as stile
 from stile_lock._driver.runtime import monotonic
@@ -30,6 +30,10 @@ async def swallow(count: int, uncancel: bool = False) -> None:
             await asyncio.sleep(30)
         if uncancel:
             this_task().uncancel()
+
+
+async def send() -> None:
+    pass
 
 
 def this_task() -> asyncio.Task[Any]:
@@ -84,8 +88,10 @@ def test_a_job_that_returns_after_several_cancellations_reports_the_loss(run: Ru
 def test_a_clean_up_is_left_alone_while_the_lease_runs(run: Run, cause: str) -> None:
     async def test(locks: stile.AsyncClient) -> None:
         with pytest.raises(stile.LeaseLost):
-            async with locks.lock("door", lease=600, max_hold=0.5 if cause == "max_hold" else None) as lock:
-                if cause == "not-held":
+            async with locks.lock("door", lease=600) as lock:
+                if cause == "max_hold":
+                    exceed_max_hold(lock)
+                elif cause == "not-held":
                     lose(lock)
                 elif cause == "close":
                     lock._driver.close(wait=False)
@@ -236,3 +242,54 @@ def test_a_clean_up_can_shield_itself(run: Run) -> None:
     steps: list[str] = []
     run(test)
     assert steps == ["cleaned", "left"]
+
+
+@pytest.mark.parametrize("in_a_generator", [False, True])
+def test_a_cancellation_that_wait_for_drops_is_replaced_at_once(
+    run: Run, monkeypatch: pytest.MonkeyPatch, in_a_generator: bool
+) -> None:
+    """The work has the loop of redis-py. The loss meets it at each of its steps, and must cancel it exactly once."""
+    monkeypatch.setattr("stile_lock._overrun.STOP_WITHIN", 3600.0)
+
+    async def notify_after(turns: int, lock: stile.AsyncLock) -> None:
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        lock._loss.notify()
+
+    async def block(locks: stile.AsyncClient, turns: int) -> None:
+        async with locks.lock("door") as lock, asyncio.TaskGroup() as group:
+            group.create_task(notify_after(turns, lock))
+            with pytest.raises(asyncio.CancelledError):
+                for _ in range(100):
+                    await asyncio.wait_for(send(), 30)
+                    await asyncio.sleep(0)
+            await asyncio.sleep(0.001)  # a clean-up
+            assert this_task().cancelling() == 1
+
+    async def rows(locks: stile.AsyncClient, turns: int) -> AsyncGenerator[None, None]:
+        await block(locks, turns)
+        yield
+
+    async def test(locks: stile.AsyncClient) -> None:
+        for turns in range(8):
+            await (anext(rows(locks, turns)) if in_a_generator else block(locks, turns))
+            assert this_task().cancelling() == 0
+
+    run(test)
+
+
+@pytest.mark.parametrize("timeout", [None, 30])
+def test_a_cancellation_that_wait_for_passes_on_is_not_repeated(
+    run: Run, monkeypatch: pytest.MonkeyPatch, timeout: float | None
+) -> None:
+    monkeypatch.setattr("stile_lock._overrun.STOP_WITHIN", 3600.0)
+
+    async def test(locks: stile.AsyncClient) -> None:
+        async with locks.lock("door") as lock:
+            future = asyncio.create_task(asyncio.sleep(30) if timeout else send())  # send ends before the cancellation
+            lock._loss.notify()
+            with pytest.raises(asyncio.CancelledError):
+                await asyncio.wait_for(future, timeout)
+            await asyncio.sleep(0.001)  # a clean-up
+
+    run(test)

@@ -50,6 +50,14 @@ def expire(lock: Any) -> None:
     lock._driver.post(end_count)
 
 
+def exceed_max_hold(lock: Any) -> None:
+    def end_hold(machine: object, now: float) -> None:
+        lock._grant.limit(0.001, now)
+        lock._grant.watch()
+
+    lock._driver.post(end_hold)
+
+
 def notify(lock: stile.Lock) -> None:
     """Tells of a loss as a leader is told: the lock is still held."""
     lock._driver.post(lambda machine, now: lock._grant.notify_lost())
@@ -128,7 +136,7 @@ def fail(*_: object) -> None:
 
 
 CAUSES: dict[str, Callable[[stile.Client, Server, stile.Lock], object]] = {
-    "max_hold": lambda locks, node, lock: None,
+    "max_hold": lambda locks, node, lock: exceed_max_hold(lock),
     "break": lambda locks, node, lock: broken(node, lock).keep(),
     "expiry": lambda locks, node, lock: expire(lock),
     "token": lambda locks, node, lock: locks.release("door", lock.token),
@@ -139,7 +147,7 @@ CAUSES: dict[str, Callable[[stile.Client, Server, stile.Lock], object]] = {
 
 @pytest.mark.parametrize("cause", CAUSES)
 def test_each_cause_warns(locks: stile.Client, node: Server, warnings: Callable[[], list[str]], cause: str) -> None:
-    with pytest.raises(stile.LeaseLost), locks.lock("door", max_hold=0.5 if cause == "max_hold" else None) as lock:
+    with pytest.raises(stile.LeaseLost), locks.lock("door") as lock:
         with contextlib.suppress(stile.LeaseLost):
             CAUSES[cause](locks, node, lock)
         until(warnings)
@@ -199,9 +207,8 @@ def test_warnings_after_the_end_of_the_connections_are_counted(
         for number in range(12):
             blocks.enter_context(locks.lock(f"door/{number}"))
         locks._drive().post(fail)
-        until(lambda: not locks._log.queue._pid)
+        until(lambda: "2 similar warnings were left out" in caplog.text)
     assert caplog.text.count(STILL_RUNS) == 11
-    assert "2 similar warnings were left out" in caplog.text
 
 
 PROGRAM = """

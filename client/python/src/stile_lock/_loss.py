@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import gc
 import inspect
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from types import FrameType
 from typing import Any, Literal
 
 from . import _overrun
+from ._awaits import generators_of, watch_wait_for
 from ._driver.runtime import running_loop
-from ._private import unsupported
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
-CANCEL_AGAIN = 1.0  # a library may swallow a cancellation, as asyncio.wait_for does in Python 3.11
+CANCEL_AGAIN = 1.0  # a library may swallow a cancellation, as a loop that retries does
 _ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
@@ -103,10 +102,25 @@ class Loss(_overrun.Overrun):
 
     def _cancel_task(self, task: asyncio.Task[Any]) -> None:
         self.cancellations = self._in_force(task)
+        was_dropped = watch_wait_for(task)
         if task.cancel():
             self.cancellations += 1
-            task.get_loop().call_later(self._pause, self._cancel_again)
+            task.get_loop().call_soon(self._follow_up, task, was_dropped)  # after the task's next step
+
+    def _follow_up(self, task: asyncio.Task[Any], was_dropped: Callable[[], bool]) -> None:
+        """A cancellation that never reached the work has begun no clean-up, so it is replaced at once."""
+        if self._loop is None or self._work is None:
+            return
+        if not was_dropped():
+            self._loop.call_later(self._pause, self._cancel_again)
             self._pause = CANCEL_AGAIN
+            return
+        task.uncancel()
+        self.cancellations -= 1
+        if self._generator is None or self._generator in generators_of(task):
+            self._cancel_task(task)
+        else:
+            self._cancel()
 
     def cancel_generator(self, tasks: dict[FrameType, asyncio.Task[Any]]) -> bool:
         """Cancels the task that runs the block's generator. Returns False if the search for that task must go on."""
@@ -170,27 +184,3 @@ def enclosing_generator() -> FrameType | None:
             return frame
         frame = caller
     return None
-
-
-def generators_of(task: asyncio.Task[Any]) -> Iterator[FrameType]:
-    """Yields the frames of the generators inside which the task waits."""
-    step: Any = task.get_coro()
-    while step is not None:
-        if inspect.isasyncgen(step):
-            if step.ag_frame:
-                yield step.ag_frame
-            step = step.ag_await
-        elif hasattr(step, "cr_await"):
-            step = step.cr_await
-        elif type(step).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
-            step = _wrapped_by(step)
-        else:
-            break
-
-
-def _wrapped_by(step: object) -> object:
-    """Returns the generator or awaitable behind the result of anext(). CPython has no attribute for it."""
-    for part in gc.get_referents(step):
-        if inspect.isasyncgen(part) or inspect.isawaitable(part):
-            return part
-    raise unsupported("Python", type(step).__name__, "a reference to its generator")
