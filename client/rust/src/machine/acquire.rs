@@ -270,6 +270,7 @@ impl Acquire {
     fn refused(&mut self, request: &Request, refusal: Refusal<'_>, m: &mut Machine) {
         let conn = request.position.conn;
         if refusal.code == b"spent" {
+            self.queue_ended(request, m.now);
             self.restart(conn, Error::refused(refusal), m);
         } else if refusal.code == b"superseded" && self.attempt.dangling {
             // A server has read an older copy of the request after this one.
@@ -323,9 +324,14 @@ impl Acquire {
         }
         left.retain(|conn| !self.round.tried.contains(conn));
         self.round.tried.append(&mut left);
-        // A call that stood in a queue gets the full time to find another server.
-        if m.now > request.sent + MAX_HELD {
-            self.unserved_since = m.now;
+        self.queue_ended(request, m.now);
+    }
+
+    /// A call that stood in a queue gets the full time to find another server.
+    fn queue_ended(&mut self, request: &Request, now: Time) {
+        let is_confirming = self.is_lock() && matches!(request.command, Command::Keep { .. });
+        if now > request.sent + MAX_HELD && !is_confirming {
+            self.unserved_since = now;
             self.declined = false;
             self.rounds = 0;
         }
@@ -354,7 +360,11 @@ impl Acquire {
         let left = lease.end().saturating_sub(m.now);
         // A repeated grant reports only the rest of its lease.
         let asked = self.options.lease.filter(|_| self.attempt.known).unwrap_or_default();
-        if conn.profiles.keep && (left.is_zero() || left < length.max(asked) / 2) {
+        let is_short = left.is_zero() || left < length.max(asked) / 2;
+        if is_short {
+            self.queue_ended(request, m.now);
+        }
+        if is_short && conn.profiles.keep {
             let keep = Command::Keep { token, lease: self.options.lease };
             let position = conn.send(self.owner(), &self.key, keep, b"", m.now).position;
             self.state = State::Confirming(position, lease);

@@ -182,3 +182,32 @@ async fn held_locks_are_checked_when_a_connection_is_back() {
     sleep(ms(26_610)).await;
     assert_eq!(cluster.holder("c"), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn long_wait_that_ends_without_a_lock_gets_ten_seconds_to_find_a_node() {
+    // The loss of the confirming keep adds no time, however long it was unanswered.
+    for (answer, lacks, lost_after) in [
+        ("A door 7 0", vec![], 100),
+        ("A door 7 0", vec![], 4000),
+        ("A door 7 0", vec!["keep"], 100),
+        ("E A door spent", vec![], 100),
+    ] {
+        let (cluster, _) = Cluster::start().await;
+        cluster.state().lacks = lacks;
+        cluster.state().ignored = "AK";
+        let client = cluster.connect(Client::builder("server:1")).await;
+        let waiter = tokio::spawn(client.acquire("door").into_future());
+        sleep(ms(60_000)).await;
+
+        cluster.state().active = None;
+        cluster.state().ignored = "K";
+        cluster.say(1, answer);
+        sleep(ms(lost_after)).await;
+        cluster.reset(1);
+        sleep(ms(9000 - lost_after)).await;
+        assert!(!waiter.is_finished(), "{answer}: {:?}", waiter.await);
+        sleep(ms(1500)).await;
+        assert!(waiter.is_finished(), "{answer}: the lost keep has added time");
+        assert_eq!(kind(waiter.await.unwrap()), ErrorKind::NoActive);
+    }
+}

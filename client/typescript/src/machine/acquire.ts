@@ -397,6 +397,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.moveOn(request, now);
 			this.route(now);
 		} else if (answer.code === "spent") {
+			this.queueEnded(request, now);
 			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
 		} else if (answer.code === "bad-request" && this.value) {
 			this.unsupported("value", now);
@@ -499,12 +500,14 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		if (left > 0 && !(isShort && conn.keeps)) {
 			this.handOut(grant, now);
 		} else if (conn.keeps) {
+			this.queueEnded(request, now);
 			this.unconfirmed = grant;
 			const line = wire.keep(this.key, grant.token, this.confirmingMs(grant));
 			const owner = { answered: this.confirmed.bind(this), dropped: this.notConfirmed.bind(this) };
 			this.request = conn.send("K", this.key, line, owner, now);
 			this.request.token = grant.token;
 		} else {
+			this.queueEnded(request, now);
 			this.releaseGrant(grant.token, conn, now);
 			this.restart(conn, this.noLeaseLeft(), now);
 		}

@@ -203,7 +203,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	}
 
 	/** Restarts the retry period if the request had waited in a server's queue (SPEC.md 13.7). */
-	private queueEnded(request: Request, now: number): void {
+	protected queueEnded(request: Request, now: number): void {
 		this.hasWaited ||= now > request.sent + PAUSE_MAX;
 		if (now > request.sent + HELD_BY_SERVER) {
 			this.unservedSince = now;

@@ -360,6 +360,7 @@ class Acquire(Routed):
         elif answer.code == "bad-request" and self._value:  # whatever its hello has listed (SPEC.md 13.20)
             self._lacks(frozenset([b"value"]), now)
         elif answer.code == "spent":
+            self._queue_ended(request, now)
             self._start_over(request.conn, refused(answer, self._name), now)
         else:
             error = refused(answer, self._name)
@@ -462,10 +463,12 @@ class Acquire(Routed):
         if left > 0 and not (short and conn.keeps):
             self._hand_out(grant, now)
         elif conn.keeps:
+            self._queue_ended(request, now)
             self._unconfirmed = grant
             line = wire.keep(self.key, grant.token, self._confirming_ms(grant))
             self._request = conn.send(b"K", self.key, line, Confirming(self), now, grant.token)
         else:
+            self._queue_ended(request, now)
             self._release_late(grant.token, conn, now)
             self._start_over(conn, self._no_lease_left(), now)
 

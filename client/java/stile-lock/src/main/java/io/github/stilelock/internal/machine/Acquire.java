@@ -408,6 +408,7 @@ public final class Acquire extends Seeker<Grant> {
     }
     RefusedException error = answer.toException(toString(), answerLost);
     if (answer.isError("spent") || (request == tried && !error.mayHaveHappened())) {
+      route.queueEnded(request, now);
       restart(request.connection, error, now);
     } else {
       nonce.unsettled |= error.mayHaveHappened();
@@ -474,11 +475,13 @@ public final class Acquire extends Seeker<Grant> {
     long whole =
         Math.max(answer.leaseMillis(), nonce.known ? terms.leaseMillis() : 0) * MILLISECOND;
     if (connection.supports("keep") && (remaining == 0 || remaining < whole / 2)) {
+      route.queueEnded(request, now);
       pending =
           grant.sendKeep(connection, terms.leaseMillis(), new AcquireConfirm(this, grant), now);
     } else if (remaining > 0) {
       handOut(grant, now);
     } else {
+      route.queueEnded(request, now);
       Release.inBackground(grant, now);
       restartAfterLateGrant(connection, now);
     }

@@ -22,7 +22,7 @@ final class AcquireConfirm implements Pending.Owner {
     if ((answer.op() == 'K' || answer.isError("unknown-op")) && late.remaining(now) > 0) {
       acquire.handOut(late, now);
     } else if (answer.op() == 'M') {
-      acquire.route.start(now);
+      acquire.route.resetRound();
       acquire.route.redirected(request, answer, now);
       askAgain(now);
     } else if (answer.isError("not-held")) {
@@ -39,8 +39,7 @@ final class AcquireConfirm implements Pending.Owner {
     if (request == acquire.pending) {
       acquire.answerLost = true;
       acquire.nonce.keepLost = !acquire.nonce.value.isEmpty();
-      acquire.route.start(now);
-      acquire.route.unanswered(request, reason, now);
+      acquire.route.note(request, reason);
       askAgain(now);
     }
   }

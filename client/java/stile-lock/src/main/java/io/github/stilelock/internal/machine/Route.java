@@ -263,7 +263,7 @@ final class Route {
     }
   }
 
-  private void resetRound() {
+  void resetRound() {
     asked.clear();
     redirect = null;
     pause.stop();
@@ -295,7 +295,16 @@ final class Route {
   }
 
   private void failed(Pending request, String reason, long now) {
+    note(request, reason);
+    queueEnded(request, now);
+  }
+
+  void note(Pending request, String reason) {
     seen.put(request.connection.endpoint.address, reason);
+  }
+
+  /** Is for a request that has ended without a usable grant or a timeout. */
+  void queueEnded(Pending request, long now) {
     hasWaited |= now > request.sentAt + Backoff.MAX;
     if (now > request.sentAt + MAX_HOLD) {
       // The request stood in a queue, so the call gets the full time for this failover.
