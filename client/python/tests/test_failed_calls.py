@@ -137,3 +137,13 @@ def test_a_lock_that_is_lost_before_the_work_is_released(node: Server, kind: Any
     with stile.Client(node.addresses, retry_for=60) as rival:
         rival.acquire("door", wait=15).release()
     locks._close()
+
+
+def test_a_block_that_never_began_is_not_said_to_have_ended(node: Server, caplog: pytest.LogCaptureFixture) -> None:
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        lock = locks.acquire("door", max_hold=0.01)
+        assert lock.lost.wait(15)
+        with pytest.raises(stile.LeaseLost), lock:
+            pytest.fail("the block has begun")
+    assert "before its block: " in caplog.text
+    assert "after the end of its block" not in caplog.text

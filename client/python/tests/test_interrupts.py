@@ -114,7 +114,7 @@ def test_a_time_limit_at_the_end_of_a_block(
             assert isinstance(kept[-1], TimeoutError) == bool(limit.hit), f"swallowed in {limit.hit}"
             with reused:
                 tasks._close()
-    assert "after the end of its block" not in caplog.text, "no lock was released twice"
+    assert " its block: " not in caplog.text, "no lock was released twice"
 
 
 def test_a_real_signal_in_the_last_statement(node: Server) -> None:

@@ -387,7 +387,8 @@ class BaseHold(Guarded):
             finally:
                 self._go_on(attempt)
         except LeaseLost as lost:
-            self._driver.log.tell(logging.WARNING, "after the end of its block: %s", lost)
+            text = "after the end of its block: %s" if self._entered else "before its block: %s"
+            self._driver.log.tell(logging.WARNING, text, lost)
 
     def _cut_short(self, _: object = None) -> None:
         """Ends the block of the lock, whose beginning or end an exception has interrupted."""
