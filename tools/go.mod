@@ -14,7 +14,7 @@ require (
 	github.com/creack/pty v1.1.24
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/stile-lock/stile/client v0.0.0-20270105220211-ffb8ddaf405c
+	github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b
 	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
 	github.com/valkey-io/valkey-go v1.0.80

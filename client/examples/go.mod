@@ -7,7 +7,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/stile-lock/stile/client v0.0.0-20270105220211-ffb8ddaf405c
+	github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b
 	github.com/stile-lock/stile/conformance v1.0.0
 	modernc.org/sqlite v1.64.0
 )

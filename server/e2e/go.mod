@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20270105220211-ffb8ddaf405c // indirect
+require github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b // indirect
