@@ -45,7 +45,7 @@ var pure = map[string]map[string][]string{
 	},
 	"core/admit": {
 		"bytes":        {"Clone", "HasSuffix", "LastIndex"},
-		"slices":       {"SortFunc"},
+		"slices":       {"ContainsFunc", "DeleteFunc", "SortFunc"},
 		"cmp":          nil,
 		"fmt":          {"Sprintf", "Appendf"},
 		"strconv":      {"ParseUint"},
