@@ -45,7 +45,7 @@ func TestWorkThatOutlivesItsLockIsLoggedOnce(t *testing.T) {
 			"a break":   func(s *server, _ *Client) { s.script(refusingKeeps) },
 			"an outage": func(s *server, _ *Client) { s.stop() },
 			"max_hold":  func(*server, *Client) {},
-			"closing":   func(_ *server, c *Client) { go c.Close() },
+			"closing":   func(_ *server, c *Client) { go func() { _ = c.Close() }() },
 		} {
 			t.Run(name+" after "+cause, func(t *testing.T) {
 				virtual(t, func(w *world) {
