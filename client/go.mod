@@ -1,6 +1,6 @@
 module github.com/stile-lock/stile/client
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/google/go-cmp v0.7.0

@@ -1,7 +1,7 @@
 // A module outside the workspace, so that no released module depends on apidiff.
 module github.com/stile-lock/stile/ci/api-go
 
-go 1.26.0
+go 1.27.0
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f

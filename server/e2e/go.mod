@@ -1,7 +1,7 @@
 // A module of its own, so that installing stiled does not need the module conformance.
 module github.com/stile-lock/stile/server/e2e
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/stile-lock/stile/conformance v1.0.0

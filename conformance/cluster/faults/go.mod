@@ -1,7 +1,7 @@
 // A module of its own, so that users of the module conformance don't need FUSE.
 module github.com/stile-lock/stile/conformance/cluster/faults
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
