@@ -630,7 +630,7 @@ func notSent(addr string) error {
 }
 
 func notOfNode(addr string, err error) error {
-	return fmt.Errorf("%s: this is not the response of a node: %w; is it the admin port?", addr, err)
+	return fmt.Errorf("%s: this is not the response of a node: %s; is it the admin port?", addr, shown.Text(err.Error()))
 }
 
 // shortError removes the URL and the method from an error of net/http.
