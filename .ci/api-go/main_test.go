@@ -33,7 +33,7 @@ func checkout(t *testing.T, node, moved string) string {
 	t.Helper()
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
-		"go.mod":                  {Data: []byte("module " + repository + "client\ngo 1.26\n")},
+		"go.mod":                  {Data: []byte("module " + repository + "client\ngo 1.27.0\n")},
 		"admin/admin.go":          {Data: []byte("package admin\n" + user)},
 		"node/node.go":            {Data: []byte("package node\n" + node)},
 		"internal/moved/moved.go": {Data: []byte("package moved\n" + moved)},
@@ -95,7 +95,7 @@ func TestOnlyDocumentedPackagesCount(t *testing.T) {
 	server := func(source string) string {
 		dir := t.TempDir()
 		err := os.CopyFS(dir, fstest.MapFS{
-			"go.mod":            {Data: []byte("module " + repository + "server\ngo 1.26\n")},
+			"go.mod":            {Data: []byte("module " + repository + "server\ngo 1.27.0\n")},
 			"stiletest/node.go": {Data: []byte("package stiletest\n" + source)},
 			"buildinfo/node.go": {Data: []byte("package buildinfo\n" + source)},
 		})

@@ -7,7 +7,7 @@
 # describe the image too: see image-release in the Makefile.
 ARG PROGRAMS=build
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 ARG TARGETOS TARGETARCH VERSION
@@ -20,7 +20,7 @@ RUN make stiled stile GOOS=$TARGETOS GOARCH=$TARGETARCH VERSION=$VERSION && mkdi
 # --build-context dist=DIRECTORY replaces this empty stage.
 FROM scratch AS dist
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS released
+FROM --platform=$BUILDPLATFORM golang:1.27 AS released
 ARG TARGETARCH VERSION
 COPY --from=dist checksums.txt stile_*_linux_$TARGETARCH.tar.gz /dist/
 WORKDIR /dist

@@ -64,8 +64,8 @@ func misuse(t *testing.T) string {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{
-		"go.mod": "module example.com/misuse\n\ngo 1.26\n",
-		"go.work": fmt.Sprintf("go 1.26\n\nuse (\n\t.\n\t%q\n)\n\nreplace github.com/stile-lock/stile/protocol => %q\n",
+		"go.mod": "module example.com/misuse\n\ngo 1.27.0\n",
+		"go.work": fmt.Sprintf("go 1.27.0\n\nuse (\n\t.\n\t%q\n)\n\nreplace github.com/stile-lock/stile/protocol => %q\n",
 			filepath.ToSlash(filepath.Join(root, "client")), filepath.ToSlash(filepath.Join(root, "protocol"))),
 		"misuse.go": string(source),
 	} {

@@ -15,8 +15,8 @@ import (
 var (
 	image         = flag.String("image", "", "the image of this checkout, as REPOSITORY:TAG")
 	releasedImage = flag.String("released-image", "", "the image of the latest release, as REPOSITORY:TAG")
-	pythonImage   = flag.String("python-image", "python:3.11-slim", "an image with python3")
-	javaImage     = flag.String("java-image", "eclipse-temurin:17-jdk", "an image with a JDK")
+	pythonImage   = flag.String("python-image", "python:3.15-slim", "an image with python3")
+	javaImage     = flag.String("java-image", "eclipse-temurin:25-jdk", "an image with a JDK")
 )
 
 const (
