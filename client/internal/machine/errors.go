@@ -107,11 +107,12 @@ func (m *Machine) errorOf(f *Failure) error {
 
 // refusal is an error that a server has answered, with its code beside the error of the API.
 type refusal struct {
-	error
+	err  error
 	code protocol.Code
 }
 
-func (r *refusal) Unwrap() error { return r.error }
+func (r *refusal) Error() string { return r.err.Error() }
+func (r *refusal) Unwrap() error { return r.err }
 
 func (m *Machine) refusalOf(ans *answer) *refusal {
 	return &refusal{m.settings.NewServerError(&ans.Answer), ans.Code}
