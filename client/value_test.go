@@ -97,8 +97,8 @@ func TestLeadAndWatchWaitForAnActiveNode(t *testing.T) {
 		})
 		var leader string
 		calls.Go(func() {
-			for h := range c.Watch(ctx, "k") {
-				if h != nil {
+			for h, err := range c.Watch(ctx, "k") {
+				if err == nil && h != nil {
 					leader = h.Value
 				}
 			}
