@@ -170,7 +170,7 @@ fn clock_end(
     let offset = i64::from(zone_of(zone)?.to_offset(time).seconds());
     let length = i64::from(minutes) * 60;
     let elapsed = (time.as_second() + offset).rem_euclid(length);
-    Ok(jiff::Timestamp::from_second(time.as_second() - elapsed + length)?.into())
+    jiff::Timestamp::from_second(time.as_second() - elapsed + length)?.try_into()
 }
 
 #[cfg(feature = "calendar")]
@@ -186,5 +186,5 @@ fn calendar_end(
         7 => date.nth_weekday(1, jiff::civil::Weekday::Monday),
         _ => date.last_of_month().tomorrow(),
     };
-    Ok(next?.to_zoned(zone)?.timestamp().into())
+    next?.to_zoned_datetime(zone)?.timestamp().try_into()
 }

@@ -33,7 +33,7 @@ struct Countdown(Arc<AtomicU64>);
 
 impl Countdown {
     fn count(&self) {
-        let left = self.0.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+        let left = self.0.try_update(SeqCst, SeqCst, |left| left.checked_sub(1));
         assert!(left != Ok(1), "on purpose");
     }
 }

@@ -1,7 +1,6 @@
 //! The lifeline to one address: its dials, pings and unties (SPEC.md 4.10, 4.11 and 13.29).
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
@@ -88,7 +87,7 @@ impl Lifeline {
     }
 
     /// Tries each IP address, and serves the first lifeline that a node accepts.
-    async fn attempt(&self, backoff: &mut Duration) -> Result<Infallible, End> {
+    async fn attempt(&self, backoff: &mut Duration) -> Result<!, End> {
         let plan = self.all.tcp.prepare(self.address.clone(), self.listed).await?;
         let mut problem = "the name has no IP address".into();
         for peer in plan.peers {
@@ -157,7 +156,7 @@ impl Lifeline {
 
 fn random_tie() -> io::Result<Nonce> {
     let mut random = [0; 16];
-    getrandom::getrandom(&mut random)?;
+    getrandom::fill(&mut random)?;
     Ok(Nonce::new(true, &random, 0))
 }
 
@@ -191,7 +190,7 @@ struct Connection<'a> {
 }
 
 impl Connection<'_> {
-    async fn serve(mut self, check: &Notify) -> Result<Infallible, End> {
+    async fn serve(mut self, check: &Notify) -> Result<!, End> {
         let mut newly_owed = self.guard.all.newly_owed.subscribe();
         loop {
             let owes = self.send_unties();
