@@ -42,8 +42,10 @@ module.exports = ({ test, expect, fakes, stile, testing }) => {
 				await readFile(__filename, { signal: lock.signal }); // throws an AbortError
 			});
 			await expect(lost).rejects.toBeInstanceOf(stile.LeaseLostError);
-			const { address } = server;
-			await server.close();
+			// The lost lock's release is still on its way. Without its server, it would keep the process alive for 5 seconds.
+			const closed = await testing.startTestServer();
+			const { address } = closed;
+			await closed.close();
 			const late = stile.connect(address);
 			await expect(late.acquire("door")).rejects.toThrow(/\d: connect ECONNREFUSED/);
 			await late.close();
