@@ -45,7 +45,7 @@ try {
 	const blocks = [...readFileSync("README.md", "utf8").matchAll(/```js\n\/\/ (\S+): .*?\n(.*?)```/gs)];
 	const options = {
 		module: "nodenext",
-		target: "es2022",
+		target: "esnext",
 		strict: true,
 		checkJs: true,
 		noEmit: true,

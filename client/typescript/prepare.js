@@ -1,9 +1,8 @@
 // Builds dist/ when npm installs or packs this folder or the repository. npm does not install the compiler first.
 import { execSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 
-process.chdir(fileURLToPath(new URL(".", import.meta.url)));
+process.chdir(import.meta.dirname);
 // The settings of the calling npm are inherited, and these would misdirect the install.
 const own = "--prefix=. --global=false --location=project --dry-run=false --include=dev --include=optional";
 if (!existsSync("node_modules/typescript")) {

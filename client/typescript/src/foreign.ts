@@ -1,10 +1,10 @@
 /** Objects that the package doesn't own: the user's signals, and errors of another realm or another copy of the package. */
-import { inspect, types } from "node:util";
+import { inspect } from "node:util";
 
 const MAX_TRACES = 10;
 
 /** Under Jest, the errors of Node's own modules are not instances of the test's `Error`. */
-export const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value);
+export const isError = (value: unknown): value is Error => value instanceof Error || Error.isError(value);
 
 /** An error without a message, such as Node's for a name with several IP addresses, is described by its name. */
 export function messageOf(error: unknown): string {
@@ -36,7 +36,7 @@ function traceOf(error: unknown, seen: Set<unknown>): string {
 	}
 	const { stack, cause, errors } = error as Partial<AggregateError>;
 	let trace = stack ?? messageOf(error);
-	// Before Node.js 24 there is no such class, and a compiler gives an ordinary error this name.
+	// `instanceof` would miss one of another realm.
 	const both = error.name === "SuppressedError" ? [Reflect.get(error, "error"), Reflect.get(error, "suppressed")] : [];
 	for (const inner of [cause, ...(Array.isArray(errors) ? errors : []), ...both]) {
 		if (inner !== undefined && !seen.has(inner) && seen.size < MAX_TRACES) {
@@ -93,7 +93,7 @@ const followers = new WeakMap<AbortSignal, AbortSignal>();
 
 /**
  * Like `onAbort`, but the listener runs after all listeners of the signal, and none of those can stop it. Only a signal of
- * AbortSignal.any is aborted in that order. It leaves a note in its source for good, so all calls share one.
+ * AbortSignal.any is aborted in that order. It leaves a note in its source until it is collected, so all calls share one.
  */
 export function afterAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
 	// AbortSignal.any can't follow a polyfill, and may be missing under Jest's jsdom.
@@ -108,7 +108,7 @@ export function afterAbort(signal: AbortSignal | undefined, listener: () => void
 
 /**
  * Runs a step with a signal that is aborted as soon as one of the sources is. Of several reasons, the first source's wins.
- * AbortSignal.any would leave a note in each source for good, in Node.js 20 and 22.
+ * AbortSignal.any can't follow a polyfill, and would leave a note in each source after the step.
  */
 export async function withAnySignal<T>(
 	sources: readonly (AbortSignal | undefined)[],

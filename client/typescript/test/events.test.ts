@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { metrics, trace } from "@opentelemetry/api";
+import { context, metrics, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import * as sdk from "@opentelemetry/sdk-metrics";
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { type ConnectOptions, connect, LeaseLostError, NotGrantedError, type StileEvent } from "stile-lock";
 import { startTestServer } from "stile-lock/testing";
 import { openTelemetry } from "../examples/opentelemetry.js";
@@ -121,7 +122,8 @@ test("a reconnect has the address and the length of the outage", () => {
 
 test("the recipe gives OpenTelemetry its metrics, and spans under the caller's", async () => {
 	const spans = new InMemorySpanExporter();
-	new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] }).register();
+	context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+	trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] }));
 	const exporter = new sdk.InMemoryMetricExporter(sdk.AggregationTemporality.CUMULATIVE);
 	const meters = new sdk.MeterProvider({ readers: [new sdk.PeriodicExportingMetricReader({ exporter })] });
 	metrics.setGlobalMeterProvider(meters);

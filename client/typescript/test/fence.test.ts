@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 import type BetterSqlite from "better-sqlite3";
 import mysql from "mysql2/promise";
-import sqlite from "node-sqlite3-wasm";
 import type pg from "pg";
 import { type SqliteDatabase, StaleTokenError, update } from "../src/fence.js";
 import { connect } from "../src/index.js";
@@ -59,14 +59,13 @@ async function checkRecipe(db: unknown, rows: (sql: string) => unknown, isMysql 
 }
 
 test("a row refuses a token that is lower than the greatest it has seen", async () => {
-	const db = new sqlite.Database();
+	// It has the same statements as better-sqlite3, which would have to be compiled.
+	using db = new DatabaseSync(":memory:");
+	const database: SqliteDatabase = db;
 	db.exec("CREATE TABLE doc (id INTEGER, body TEXT); INSERT INTO doc VALUES (7, 'old'), (8, 'other')");
 	db.exec("ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0");
-	// Another SQLite with the same statements: better-sqlite3 takes values one by one.
-	const database: SqliteDatabase = {
-		prepare: (sql) => ({ run: (...values) => db.run(sql, values as sqlite.BindValues) }),
-	};
-	const bodies = () => db.all("SELECT body FROM doc ORDER BY id").map(({ body }) => body);
+	const rows = (sql: string) => db.prepare(sql).all();
+	const bodies = () => rows("SELECT body FROM doc ORDER BY id").map(({ body }) => body);
 	update(database, "doc", { id: 7 }, { body: "first" }, TOKEN);
 	update(database, "doc", { id: 7 }, { body: "first" }, TOKEN);
 	update(database, "doc", { id: 7 }, { body: "second" }, TOKEN + 1n);
@@ -76,8 +75,7 @@ test("a row refuses a token that is lower than the greatest it has seen", async 
 	update(database, "doc", { id: 7 }, { body: "second" }, TOKEN + 2n); // the token of a share was not kept
 	assert.throws(() => update(database, "doc", { id: 7 }, { body: "stale" }, TOKEN, { shared: true }), StaleTokenError);
 	assert.deepEqual(bodies(), ["second", "other"]);
-	await checkRecipe(database, (sql) => db.all(sql));
-	db.close();
+	await checkRecipe(database, rows);
 });
 
 test("the same in PostgreSQL, with quoted names", { skip }, async () => {

@@ -123,7 +123,7 @@ test("no connection has an X while an untie is owed", () => {
 test("a runtime that can't reset a connection gets no lifelines", () => {
 	assert.match(whyNoLifelines({ bun: "1.3.14" }) ?? "", /^bun 1.3.14 .* upgrade to 1.5.0/);
 	assert.match(whyNoLifelines({ deno: "2.7.10" }) ?? "", /^deno/);
-	for (const versions of [{ node: "20.5.0" }, { bun: "1.5.0" }, { deno: "2.10.0" }]) {
+	for (const versions of [{ node: "26.0.0" }, { bun: "1.5.0" }, { deno: "2.10.0" }]) {
 		assert.equal(whyNoLifelines(versions), undefined);
 	}
 });

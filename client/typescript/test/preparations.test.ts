@@ -76,14 +76,12 @@ test("only a task that was slow waits: for its turn, for a gap, or until it is u
 
 test("a renewal in the background does not wait for the lookup of another name", async (t) => {
 	await using server = await startRealServer();
-	let [lookups, endHanging] = [0, () => {}];
-	const hanging = new Promise<[]>((resolve) => {
-		endHanging = () => resolve([]);
-	});
-	t.after(() => endHanging());
+	let lookups = 0;
+	const hanging = Promise.withResolvers<[]>();
+	t.after(() => hanging.resolve([]));
 	t.mock.method(dns, "lookup", (host: string) => {
 		lookups += Number(host === "slow.test");
-		return host === "slow.test" ? sleep(SLOW, [{ address: "127.0.0.1" }]) : hanging;
+		return host === "slow.test" ? sleep(SLOW, [{ address: "127.0.0.1" }]) : hanging.promise;
 	});
 	const addresses = [String(server.addresses[0]).replace("127.0.0.1", "slow.test"), "hangs.test"];
 	await using locks = connect(addresses, { log: () => {}, connectTimeoutMs: 30_000, retryForMs: 60_000 });

@@ -44,7 +44,7 @@ const RECIPES = [
 // Inside the package, a program can import the package by its name.
 const folder = fileURLToPath(new URL("../recipes/", import.meta.url));
 
-/** Checks the types, and translates `await using` for Node.js before version 24. */
+/** Checks the types, and translates `await using`, as most users' targets do. The other tests run the native statement. */
 function compile(): void {
 	mkdirSync(folder, { recursive: true });
 	for (const { name, code } of RECIPES) {

@@ -13,15 +13,12 @@ const isBusy = ({ error }: Caller) => error instanceof NotGrantedError && !error
 
 test("runIfFree waits for a slow node, and tryAcquire does not", async () => {
 	await using server = await startTestServer();
-	let connected = () => {};
-	const gate = new Promise<string>((resolve) => {
-		connected = () => resolve("secret");
-	});
-	await using locks = connect(server.address, { secret: () => gate, retryForMs: 60_000 });
+	const secret = Promise.withResolvers<string>();
+	await using locks = connect(server.address, { secret: () => secret.promise, retryForMs: 60_000 });
 	const running = locks.runIfFree("door", () => 7);
 	await assert.rejects(locks.tryAcquire("gate"), NotGrantedError);
 	await sleep(50);
-	connected();
+	secret.resolve("secret");
 	assert.deepEqual(await running, { outcome: "ran", value: 7 });
 });
 
