@@ -42,7 +42,6 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <compiler.version>3.16.0</compiler.version>
-    <formatter.version>1.28.0</formatter.version>
     <gson.version>2.15.0</gson.version>
     <junit.version>6.1.3</junit.version>
     <stiled>${env.STILED}</stiled>
@@ -169,11 +168,11 @@
       <plugin>
         <groupId>com.diffplug.spotless</groupId>
         <artifactId>spotless-maven-plugin</artifactId>
-        <version>3.11.0</version>
+        <version>3.12.0</version>
         <configuration>
           <java>
             <googleJavaFormat>
-              <version>${formatter.version}</version>
+              <version>2.0.0</version>
             </googleJavaFormat>
           </java>
         </configuration>
@@ -221,16 +220,6 @@
           </plugin>
         </plugins>
       </build>
-    </profile>
-    <!-- No version of the formatter runs on both JDK 17 and JDK 25. -->
-    <profile>
-      <id>newer-formatter</id>
-      <activation>
-        <jdk>[25,)</jdk>
-      </activation>
-      <properties>
-        <formatter.version>1.30.0</formatter.version>
-      </properties>
     </profile>
     <!-- For the script check, and for a release. -->
     <profile>

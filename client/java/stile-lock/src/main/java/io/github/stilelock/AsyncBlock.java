@@ -49,21 +49,20 @@ final class AsyncBlock<T extends @Nullable Object> {
       Consumer<@Nullable Object> checkValue) {
     var result = new CompletableFuture<T>();
     result.whenComplete((value, error) -> acquire.cancel(false));
-    acquire.whenComplete(
-        (lock, error) -> {
-          if (error != null) {
-            completeOnWorker(driver, () -> result.completeExceptionally(error));
-            return;
-          }
-          try {
-            var block = new AsyncBlock<>(result, driver, lock::closeAsync, checkValue);
-            // Without an executor, the caller could come to run the work.
-            driver.workers().execute(() -> block.run(lock, work));
-          } catch (Throwable noThread) {
-            lock.startRelease();
-            driver.completeWithoutWorker(() -> result.completeExceptionally(noThread));
-          }
-        });
+    acquire.whenComplete((lock, error) -> {
+      if (error != null) {
+        completeOnWorker(driver, () -> result.completeExceptionally(error));
+        return;
+      }
+      try {
+        var block = new AsyncBlock<>(result, driver, lock::closeAsync, checkValue);
+        // Without an executor, the caller could come to run the work.
+        driver.workers().execute(() -> block.run(lock, work));
+      } catch (Throwable noThread) {
+        lock.startRelease();
+        driver.completeWithoutWorker(() -> result.completeExceptionally(noThread));
+      }
+    });
     return result;
   }
 
@@ -123,12 +122,11 @@ final class AsyncBlock<T extends @Nullable Object> {
 
   /** The caller takes the result for the work's own future, which it could cancel itself. */
   private void forwardCancelTo(Future<?> work) {
-    result.whenComplete(
-        (value, error) -> {
-          if (result.isCancelled()) {
-            work.cancel(true);
-          }
-        });
+    result.whenComplete((value, error) -> {
+      if (result.isCancelled()) {
+        work.cancel(true);
+      }
+    });
   }
 
   private void awaitOnWorker(Future<?> future) {

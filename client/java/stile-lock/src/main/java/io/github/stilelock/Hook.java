@@ -90,12 +90,11 @@ final class Hook {
         tellLoss(grant.lossError(grant.lost().getNow(grant + " was lost")));
       }
       tellEnd();
-      result.whenComplete(
-          (none, error) -> {
-            if (error instanceof LeaseLostException loss) {
-              releaseFailed(loss);
-            }
-          });
+      result.whenComplete((none, error) -> {
+        if (error instanceof LeaseLostException loss) {
+          releaseFailed(loss);
+        }
+      });
       return result;
     }
 

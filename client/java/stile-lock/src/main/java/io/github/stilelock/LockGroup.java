@@ -54,12 +54,11 @@ public final class LockGroup implements AutoCloseable {
     requireNonNull(action, "action");
     var ran = new AtomicBoolean();
     for (StileLock lock : locks.values()) {
-      lock.onLost(
-          () -> {
-            if (!ran.getAndSet(true)) {
-              action.run();
-            }
-          });
+      lock.onLost(() -> {
+        if (!ran.getAndSet(true)) {
+          action.run();
+        }
+      });
     }
   }
 
@@ -91,12 +90,11 @@ public final class LockGroup implements AutoCloseable {
     StileLock first = locks.values().iterator().next();
     return first
         .awaitCloseAsync(startRelease(true))
-        .thenAccept(
-            confirmed -> {
-              if (!confirmed && lost.isDone()) {
-                throw loss();
-              }
-            });
+        .thenAccept(confirmed -> {
+          if (!confirmed && lost.isDone()) {
+            throw loss();
+          }
+        });
   }
 
   private CompletableFuture<@Nullable Void> startRelease(boolean endOfBlock) {
@@ -110,11 +108,8 @@ public final class LockGroup implements AutoCloseable {
               LockGroup::suppress);
     }
     driver.execute(now -> commands.forEach(command -> command.accept(now)));
-    return error.thenCompose(
-        e ->
-            e == null
-                ? CompletableFuture.completedFuture(null)
-                : CompletableFuture.failedFuture(e));
+    return error.thenCompose(e ->
+        e == null ? CompletableFuture.completedFuture(null) : CompletableFuture.failedFuture(e));
   }
 
   private static @Nullable Throwable suppress(@Nullable Throwable first, @Nullable Throwable next) {

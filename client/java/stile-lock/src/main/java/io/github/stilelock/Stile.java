@@ -263,12 +263,11 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     var future = new CompletableFuture<StileLock>();
     Acquire call = driver.acquire(options.terms(key));
-    future.whenComplete(
-        (lock, error) -> {
-          if (!call.result().isDone()) {
-            driver.abandon(call);
-          }
-        });
+    future.whenComplete((lock, error) -> {
+      if (!call.result().isDone()) {
+        driver.abandon(call);
+      }
+    });
     BiConsumer<Grant, @Nullable Throwable> deliver =
         (grant, error) -> {
           StileLock lock;
@@ -290,23 +289,22 @@ public final class Stile implements AutoCloseable {
           }
         };
     call.result()
-        .whenComplete(
-            (grant, error) -> {
-              if (future.isDone()) {
-                driver.abandon(call);
-                if (hook != null) {
-                  var cancel = new CancellationException("the caller gave up");
-                  hook.failedInBackground(key, driver.now() - start, cancel);
-                }
-                return;
-              }
-              try {
-                driver.workers().execute(() -> deliver.accept(grant, error));
-              } catch (Throwable noThread) {
-                driver.abandon(call);
-                driver.completeWithoutWorker(() -> future.completeExceptionally(noThread));
-              }
-            });
+        .whenComplete((grant, error) -> {
+          if (future.isDone()) {
+            driver.abandon(call);
+            if (hook != null) {
+              var cancel = new CancellationException("the caller gave up");
+              hook.failedInBackground(key, driver.now() - start, cancel);
+            }
+            return;
+          }
+          try {
+            driver.workers().execute(() -> deliver.accept(grant, error));
+          } catch (Throwable noThread) {
+            driver.abandon(call);
+            driver.completeWithoutWorker(() -> future.completeExceptionally(noThread));
+          }
+        });
     return future;
   }
 

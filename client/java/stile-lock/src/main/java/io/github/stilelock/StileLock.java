@@ -297,13 +297,12 @@ public final class StileLock implements AutoCloseable {
     return confirmation
         .thenApply(none -> true)
         .completeOnTimeout(false, CLOSE_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS)
-        .thenApply(
-            confirmed -> {
-              if (!confirmed) {
-                stopWaitingFor(confirmation);
-              }
-              return confirmed;
-            });
+        .thenApply(confirmed -> {
+          if (!confirmed) {
+            stopWaitingFor(confirmation);
+          }
+          return confirmed;
+        });
   }
 
   /** After the client's close, the release of a lost lock waits too: SPEC.md 13.31. */
@@ -367,12 +366,11 @@ public final class StileLock implements AutoCloseable {
     }
     var blockEnd = new CompletableFuture<@Nullable Void>();
     endHold(() -> driver.release(grant, blockEnd, executor))
-        .whenComplete(
-            (none, error) -> {
-              if (error != null) {
-                blockEnd.thenRun(() -> reportUnawaited((Exception) error));
-              }
-            });
+        .whenComplete((none, error) -> {
+          if (error != null) {
+            blockEnd.thenRun(() -> reportUnawaited((Exception) error));
+          }
+        });
     return blockEnd;
   }
 
@@ -451,11 +449,10 @@ public final class StileLock implements AutoCloseable {
   }
 
   <E extends Exception> void runAndClose(LockedRunnable<E> work) throws E, InterruptedException {
-    this.<@Nullable Void, E>callAndClose(
-        lock -> {
-          work.run(lock);
-          return null;
-        });
+    this.<@Nullable Void, E>callAndClose(lock -> {
+      work.run(lock);
+      return null;
+    });
   }
 
   @Override

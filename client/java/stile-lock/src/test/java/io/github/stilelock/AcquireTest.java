@@ -96,11 +96,10 @@ class AcquireTest extends WithServer {
     }
     await()
         .pollInterval(Duration.ofMillis(300))
-        .until(
-            () -> {
-              System.gc();
-              return keys.stream().allMatch(reference -> reference.refersTo(null));
-            });
+        .until(() -> {
+          System.gc();
+          return keys.stream().allMatch(reference -> reference.refersTo(null));
+        });
   }
 
   @Test

@@ -53,22 +53,20 @@ class AsyncBlockTest extends WithServer {
 
     // A key that stayed held would keep this waiting for an hour.
     var all =
-        Threads.start(
-            () -> {
-              for (int i = 0; i < keys.size(); i += 500) {
-                locks.acquireAll(keys.subList(i, i + 500), DEFAULTS).release();
-              }
-              return null;
-            });
+        Threads.start(() -> {
+          for (int i = 0; i < keys.size(); i += 500) {
+            locks.acquireAll(keys.subList(i, i + 500), DEFAULTS).release();
+          }
+          return null;
+        });
     await()
-        .until(
-            () -> {
-              for (Running each = running.poll(); each != null; each = running.poll()) {
-                assertThat(each.lock().isHeld()).isTrue();
-                each.work().complete(null);
-              }
-              return all.result().isDone();
-            });
+        .until(() -> {
+          for (Running each = running.poll(); each != null; each = running.poll()) {
+            assertThat(each.lock().isHeld()).isTrue();
+            each.work().complete(null);
+          }
+          return all.result().isDone();
+        });
     all.get();
   }
 

@@ -119,11 +119,10 @@ class BehavioursTest {
         };
     for (int i = 0; i < 3; i++) {
       Stile candidate = client();
-      Threads.start(
-          () -> {
-            candidate.lead(key, DEFAULTS.withShare(share), work);
-            return null;
-          });
+      Threads.start(() -> {
+        candidate.lead(key, DEFAULTS.withShare(share), work);
+        return null;
+      });
     }
     await().until(() -> terms.size() >= share);
     Thread.sleep(100); // A leader too many would have started by now.

@@ -63,13 +63,12 @@ class BlockedLogTest extends WithServer {
   void hookThatThrowsHearsOfEveryLoss() throws Exception {
     List<StileEvent> losses = new CopyOnWriteArrayList<>();
     StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
-    builder.onEvent(
-        event -> {
-          if (event.kind() == StileEvent.Kind.LOSS) {
-            losses.add(event);
-            throw new AssertionError("broken");
-          }
-        });
+    builder.onEvent(event -> {
+      if (event.kind() == StileEvent.Kind.LOSS) {
+        losses.add(event);
+        throw new AssertionError("broken");
+      }
+    });
     Stile client = builder.connect();
     List<StileLock> held = List.of(client.acquire("a"), client.acquire("b"));
     client.close();
@@ -169,12 +168,11 @@ class BlockedLogTest extends WithServer {
   @Test
   void lossDuringABlockedWarningReachesTheHookAndKeepsTheWorkFromStarting() {
     StileBuilder builder = patient(Stile.builder(node.addresses()), warning -> unblocked.join());
-    builder.onEvent(
-        event -> {
-          if (event.kind() == StileEvent.Kind.LOSS) {
-            unblock();
-          }
-        });
+    builder.onEvent(event -> {
+      if (event.kind() == StileEvent.Kind.LOSS) {
+        unblock();
+      }
+    });
     LockOptions brief = days(2).withMaxHold(Duration.ofMillis(1500));
     try (Stile client = builder.connect()) {
       assertThatThrownBy(() -> client.runLocked("door", brief, lock -> {}))
@@ -189,12 +187,11 @@ class BlockedLogTest extends WithServer {
         StileLock lock = client.acquire("door")) {
       lock.keepAsync(Duration.ofDays(2)).cancel(false);
       await().until(() -> warnings.toString().contains("from 172800 s"));
-      Threads.start(
-          () -> {
-            Thread.currentThread().interrupt();
-            lock.keep(Duration.ofDays(3));
-            return null;
-          });
+      Threads.start(() -> {
+        Thread.currentThread().interrupt();
+        lock.keep(Duration.ofDays(3));
+        return null;
+      });
       await().until(() -> warnings.toString().contains("from 259200 s"));
       LockOptions brief = days(4).withWait(Duration.ofSeconds(1));
       assertThatThrownBy(() -> client.acquireAll(List.of("a", "door"), brief))
@@ -251,10 +248,9 @@ class BlockedLogTest extends WithServer {
     public static void main(String[] addresses) throws Exception {
       StileBuilder builder = Stile.builder(addresses[0]).retryFor(Duration.ofHours(1));
       builder.logger(new OnWarning(System.out::println));
-      builder.onEvent(
-          event -> {
-            throw new AssertionError("broken");
-          });
+      builder.onEvent(event -> {
+        throw new AssertionError("broken");
+      });
       Stile client = builder.connect();
       for (int i = 0; i < 6; i++) {
         client.acquire("door").release();
@@ -274,14 +270,13 @@ class BlockedLogTest extends WithServer {
       var exiting = new CompletableFuture<Void>();
       StileBuilder builder = Stile.builder(addresses[0]).retryFor(Duration.ofHours(1));
       builder.logger(new OnWarning(warning -> {}));
-      builder.onEvent(
-          event -> {
-            if (event.kind() == StileEvent.Kind.LOSS) {
-              System.out.println("exits");
-              exiting.complete(null);
-              System.exit(0);
-            }
-          });
+      builder.onEvent(event -> {
+        if (event.kind() == StileEvent.Kind.LOSS) {
+          System.out.println("exits");
+          exiting.complete(null);
+          System.exit(0);
+        }
+      });
       builder.connect().acquire("door", LockOptions.defaults().withMaxHold(Duration.ofSeconds(1)));
       exiting.join();
       Thread.sleep(900);

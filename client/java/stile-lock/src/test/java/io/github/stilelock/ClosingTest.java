@@ -87,11 +87,10 @@ class ClosingTest extends WithServer {
       calls.put(block.getKey(), Threads.start(block.getValue()));
     }
     var leader =
-        Threads.start(
-            () -> {
-              locks.lead("lead", LONG, term -> work());
-              return null;
-            });
+        Threads.start(() -> {
+          locks.lead("lead", LONG, term -> work());
+          return null;
+        });
     working.acquire(calls.size() + 1);
     locks.close();
     assertThat(calls.keySet()).allMatch(node::isHeld);
@@ -168,20 +167,18 @@ class ClosingTest extends WithServer {
   void closingWaitsForABlockThatItInterrupts(String form) throws Exception {
     LockedRunnable<RuntimeException> work = lock -> workUntilInterrupted();
     var block =
-        Threads.start(
-            () ->
-                switch (form) {
-                  case "call" -> locks.callLocked("door", LONG, lock -> workUntilInterrupted());
-                  case "free" -> locks.runIfFree("door", LONG, work);
-                  case "group" ->
-                      locks.callAllLocked(
-                          List.of("a", "door"), LONG, all -> workUntilInterrupted());
-                  case "once" -> locks.runOnce("door", Every.of(HOUR), LONG, work);
-                  default -> {
-                    locks.runLocked("door", LONG, work);
-                    yield null;
-                  }
-                });
+        Threads.start(() ->
+            switch (form) {
+              case "call" -> locks.callLocked("door", LONG, lock -> workUntilInterrupted());
+              case "free" -> locks.runIfFree("door", LONG, work);
+              case "group" ->
+                  locks.callAllLocked(List.of("a", "door"), LONG, all -> workUntilInterrupted());
+              case "once" -> locks.runOnce("door", Every.of(HOUR), LONG, work);
+              default -> {
+                locks.runLocked("door", LONG, work);
+                yield null;
+              }
+            });
     working.acquire();
     long start = System.nanoTime();
     locks.close();
@@ -212,12 +209,11 @@ class ClosingTest extends WithServer {
           closed.complete(null);
         };
     StileBuilder builder = Stile.builder(node.addresses()).retryFor(HOUR);
-    builder.onEvent(
-        event -> {
-          if (event.kind().name().equals(key)) {
-            close.run();
-          }
-        });
+    builder.onEvent(event -> {
+      if (event.kind().name().equals(key)) {
+        close.run();
+      }
+    });
     client.set(builder.connect());
     boolean lostFirst = key.equals("onLost") || key.equals("LOSS");
     LockOptions options = lostFirst ? LONG.withMaxHold(Duration.ofMillis(50)) : LONG;

@@ -101,10 +101,9 @@ class ConnectTest {
   private static void awaitFailure(Stile locks, String reason) {
     await()
         .atMost(PATIENCE)
-        .untilAsserted(
-            () ->
-                assertThatThrownBy(() -> locks.acquire("door"))
-                    .isInstanceOf(NoConnectionException.class)
-                    .hasMessageContaining(reason));
+        .untilAsserted(() ->
+            assertThatThrownBy(() -> locks.acquire("door"))
+                .isInstanceOf(NoConnectionException.class)
+                .hasMessageContaining(reason));
   }
 }

@@ -47,13 +47,12 @@ class ExitTest {
 
     static {
       LOG.setLevel(Level.FINE);
-      LOG.setFilter(
-          entry -> {
-            if (entry.getMessage().matches(".*(lifeline accepted|a proxy or NAT).*")) {
-              DECIDED.release();
-            }
-            return false;
-          });
+      LOG.setFilter(entry -> {
+        if (entry.getMessage().matches(".*(lifeline accepted|a proxy or NAT).*")) {
+          DECIDED.release();
+        }
+        return false;
+      });
     }
 
     public static void main(String[] keys) throws Exception {

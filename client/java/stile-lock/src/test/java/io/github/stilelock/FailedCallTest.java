@@ -76,13 +76,12 @@ class FailedCallTest extends WithServer {
     workers.setKeepAliveTime(0, SECONDS);
     await().until(() -> workers.getPoolSize() == 0);
     var left = new AtomicInteger(threads);
-    workers.setThreadFactory(
-        task -> {
-          if (left.getAndDecrement() <= 0) {
-            throw error;
-          }
-          return new Thread(task);
-        });
+    workers.setThreadFactory(task -> {
+      if (left.getAndDecrement() <= 0) {
+        throw error;
+      }
+      return new Thread(task);
+    });
   }
 
   private void assertFailsWithError(Future<?> call) {

@@ -156,10 +156,9 @@ class FailedClientTest extends WithServer {
 
   private static void breakWith(RuntimeException cause, Stile client) throws Exception {
     Faults.driverOf(client)
-        .execute(
-            now -> {
-              throw cause;
-            });
+        .execute(now -> {
+          throw cause;
+        });
   }
 
   @Test
@@ -195,10 +194,9 @@ class FailedClientTest extends WithServer {
       var begun = new CountDownLatch(1);
       var block = start(() -> client.runLocked("block", LONG, lock -> work(begun)));
       begun.await();
-      workers.setThreadFactory(
-          task -> {
-            throw cause;
-          });
+      workers.setThreadFactory(task -> {
+        throw cause;
+      });
       workers.setKeepAliveTime(0, SECONDS);
       await().until(() -> workers.getPoolSize() == 0);
       node.kill(0); // The next dial needs a thread.

@@ -22,12 +22,11 @@ class FastReleaseTest extends WithServer {
           .retryFor(HOUR)
           .fastRelease(true)
           .logger(log)
-          .onEvent(
-              event -> {
-                if (event.kind() == StileEvent.Kind.LOSS) {
-                  losses.add(event);
-                }
-              })
+          .onEvent(event -> {
+            if (event.kind() == StileEvent.Kind.LOSS) {
+              losses.add(event);
+            }
+          })
           .connect();
 
   @Test
@@ -101,14 +100,13 @@ class FastReleaseTest extends WithServer {
       int a = i % 3;
       int b = (i + 1) % 3;
       tasks.add(
-          Threads.start(
-              () -> {
-                for (int round = 0; round < 50; round++) {
-                  client.callAllLocked(
-                      List.of("k" + a, "k" + b), DEFAULTS, group -> counts[a]++ + counts[b]++);
-                }
-                return null;
-              }));
+          Threads.start(() -> {
+            for (int round = 0; round < 50; round++) {
+              client.callAllLocked(
+                  List.of("k" + a, "k" + b), DEFAULTS, group -> counts[a]++ + counts[b]++);
+            }
+            return null;
+          }));
     }
     for (Threads.Task<Void> task : tasks) {
       task.get();

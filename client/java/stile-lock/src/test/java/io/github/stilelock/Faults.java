@@ -24,11 +24,10 @@ final class Faults {
     Driver driver = driverOf(client);
     var machine = (Machine) field(Driver.class, "machine").get(driver);
     var wrapped = new CompletableFuture<Void>();
-    driver.execute(
-        now -> {
-          List.of(machine, machine.effects).forEach(this::wrapCollections);
-          wrapped.complete(null);
-        });
+    driver.execute(now -> {
+      List.of(machine, machine.effects).forEach(this::wrapCollections);
+      wrapped.complete(null);
+    });
     wrapped.join();
   }
 

@@ -19,11 +19,10 @@ class HookTest extends WithServer {
   final Stile observed =
       Stile.builder(node.addresses())
           .retryFor(HOUR)
-          .onEvent(
-              event -> {
-                threads.add(Thread.currentThread());
-                events.add(event);
-              })
+          .onEvent(event -> {
+            threads.add(Thread.currentThread());
+            events.add(event);
+          })
           .connect();
 
   /** Closes the client first, so that no event is missed. */
@@ -112,10 +111,9 @@ class HookTest extends WithServer {
   void hookThatThrowsIsLoggedAndBreaksNothing() throws Exception {
     var log = new Warnings();
     StileBuilder builder = Stile.builder(node.addresses()).retryFor(HOUR).logger(log);
-    builder.onEvent(
-        event -> {
-          throw new AssertionError("broken");
-        });
+    builder.onEvent(event -> {
+      throw new AssertionError("broken");
+    });
     try (Stile client = builder.connect()) {
       client.acquire("door").release();
     }

@@ -101,10 +101,8 @@ class LeadAndOnceTest extends WithServer {
   void onceLooksForAServerForLongerThanItsWait() throws Exception {
     node.kill(0);
     var job =
-        Threads.start(
-                () ->
-                    locks.runOnce(
-                        "job", Every.of(HOUR), DEFAULTS.withWait(Duration.ZERO), runs::add))
+        Threads.start(() ->
+                locks.runOnce("job", Every.of(HOUR), DEFAULTS.withWait(Duration.ZERO), runs::add))
             .waiting();
     await().during(Duration.ofMillis(600)).until(() -> !job.result().isDone());
   }

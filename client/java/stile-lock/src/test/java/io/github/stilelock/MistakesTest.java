@@ -81,10 +81,9 @@ class MistakesTest extends WithServer {
           Threads.start(() -> client.callLocked("a", brief, lock -> failAfterLoss(lock, bare)))
               .result());
       failing.add(
-          Threads.start(
-                  () ->
-                      client.callAllLocked(
-                          List.of("b"), brief, all -> failAfterLoss(all.locks().get("b"), bare)))
+          Threads.start(() ->
+                  client.callAllLocked(
+                      List.of("b"), brief, all -> failAfterLoss(all.locks().get("b"), bare)))
               .result());
       failing.add(client.callLockedAsync("c", brief, lock -> failAfterLoss(lock, bare)));
       failing.add(
@@ -130,16 +129,15 @@ class MistakesTest extends WithServer {
   @Test
   void httpPortIsNamed() throws Exception {
     try (var web = new ServerSocket(0, 50, InetAddress.getByName("127.0.0.1"))) {
-      Threads.start(
-          () -> {
-            while (!web.isClosed()) {
-              try (Socket socket = web.accept()) {
-                socket.getInputStream().read(new byte[1024]);
-                socket.getOutputStream().write("HTTP/1.1 400 Bad Request\r\n".getBytes(US_ASCII));
-              }
-            }
-            return null;
-          });
+      Threads.start(() -> {
+        while (!web.isClosed()) {
+          try (Socket socket = web.accept()) {
+            socket.getInputStream().read(new byte[1024]);
+            socket.getOutputStream().write("HTTP/1.1 400 Bad Request\r\n".getBytes(US_ASCII));
+          }
+        }
+        return null;
+      });
       String address = "127.0.0.1:" + web.getLocalPort();
       try (Stile client = Stile.builder(address).connectTimeout(HOUR).logger(log).connect()) {
         assertThatThrownBy(() -> client.acquire("door"))

@@ -59,11 +59,10 @@ class OverrunTest extends WithServer {
 
   private Threads.Task<Void> start(Call call) throws Exception {
     Threads.Task<Void> task =
-        Threads.start(
-            () -> {
-              call.run();
-              return null;
-            });
+        Threads.start(() -> {
+          call.run();
+          return null;
+        });
     begun.get();
     return task;
   }
@@ -178,10 +177,9 @@ class OverrunTest extends WithServer {
   @Test
   void failedClient() throws Exception {
     startBlock(LONG);
-    driver.execute(
-        now -> {
-          throw new IllegalStateException("on purpose");
-        });
+    driver.execute(now -> {
+      throw new IllegalStateException("on purpose");
+    });
     assertWarnsOnce();
   }
 
@@ -218,11 +216,10 @@ class OverrunTest extends WithServer {
 
     LockView view = client.asLock("view", LONG);
     var owner =
-        Threads.start(
-            () -> {
-              view.lock();
-              return view.current();
-            });
+        Threads.start(() -> {
+          view.lock();
+          return view.current();
+        });
     owner.thread().join();
     lose(owner.get());
 

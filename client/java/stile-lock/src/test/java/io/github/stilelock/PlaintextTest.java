@@ -45,13 +45,12 @@ class PlaintextTest {
                 .connect()) {
       client.acquire("door").release();
       await()
-          .untilAsserted(
-              () ->
-                  assertThat(warnings.messages)
-                      .filteredOn(line -> line.contains("not sent beyond loopback"))
-                      .singleElement()
-                      .asString()
-                      .startsWith(FAR + ": an address beyond loopback is skipped"));
+          .untilAsserted(() ->
+              assertThat(warnings.messages)
+                  .filteredOn(line -> line.contains("not sent beyond loopback"))
+                  .singleElement()
+                  .asString()
+                  .startsWith(FAR + ": an address beyond loopback is skipped"));
     }
   }
 

@@ -97,11 +97,10 @@ class PoolTest extends WithServer {
   @Test
   void tasksInTheQueueOfOneThreadShareAKey() throws Exception {
     var counter = new AtomicInteger();
-    CompletableFuture.supplyAsync(
-            () ->
-                IntStream.range(0, 20)
-                    .mapToObj(i -> CompletableFuture.runAsync(() -> count(counter)))
-                    .toArray(CompletableFuture<?>[]::new))
+    CompletableFuture.supplyAsync(() ->
+            IntStream.range(0, 20)
+                .mapToObj(i -> CompletableFuture.runAsync(() -> count(counter)))
+                .toArray(CompletableFuture<?>[]::new))
         .thenCompose(CompletableFuture::allOf)
         .get(PATIENCE_SECONDS, SECONDS);
     IntStream.range(0, 20).parallel().forEach(i -> count(counter));
@@ -112,11 +111,10 @@ class PoolTest extends WithServer {
   private FutureTask<StileLock> waitInPool(Callable<StileLock> acquire) {
     var thread = new AtomicReference<Thread>();
     var waiter =
-        new FutureTask<>(
-            () -> {
-              thread.set(Thread.currentThread());
-              return acquire.call();
-            });
+        new FutureTask<>(() -> {
+          thread.set(Thread.currentThread());
+          return acquire.call();
+        });
     pool.execute(waiter);
     await().until(() -> waiter.isDone() || isBlocked(thread.get()));
     return waiter;
@@ -168,13 +166,12 @@ class PoolTest extends WithServer {
     StileLock holder = locks.acquire("door");
     FutureTask<StileLock> interruptible = waitInPool(() -> locks.acquire("door"));
     FutureTask<StileLock> uninterruptible =
-        waitInPool(
-            () -> {
-              LockView view = locks.asLock("door");
-              view.lock();
-              assertThat(Thread.currentThread().isInterrupted()).isTrue();
-              return view.current();
-            });
+        waitInPool(() -> {
+          LockView view = locks.asLock("door");
+          view.lock();
+          assertThat(Thread.currentThread().isInterrupted()).isTrue();
+          return view.current();
+        });
     pool.shutdownNow();
     assertThat(interruptible)
         .failsWithin(PATIENCE_SECONDS, SECONDS)

@@ -96,11 +96,10 @@ class ReleaseByTokenTest extends WithServer {
           terms.add(term.token());
           Thread.sleep(HOUR.toMillis());
         };
-    Threads.start(
-        () -> {
-          locks.lead("door", LONG, work);
-          return null;
-        });
+    Threads.start(() -> {
+      locks.lead("door", LONG, work);
+      return null;
+    });
     await().until(() -> terms.size() == 1);
     locks.release("door", terms.get(0));
     await().until(() -> terms.size() == 2);

@@ -39,11 +39,10 @@ class StackOverflowTest extends WithServer {
 
   private static void onASmallStack(Call call) throws Exception {
     var task =
-        new FutureTask<>(
-            () -> {
-              call.run();
-              return null;
-            });
+        new FutureTask<>(() -> {
+          call.run();
+          return null;
+        });
     new Thread(null, task, "request", STACK_BYTES).start();
     task.get();
   }

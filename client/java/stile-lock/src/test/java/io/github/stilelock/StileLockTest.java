@@ -38,10 +38,9 @@ class StileLockTest extends WithServer {
     lock.onLost(late::join);
     lock.onLost(early::countDown);
     lock.onLost(late::join);
-    lock.onLost(
-        () -> {
-          throw new IllegalStateException("a bug in the callback");
-        });
+    lock.onLost(() -> {
+      throw new IllegalStateException("a bug in the callback");
+    });
     lose(lock);
     early.await();
     locks.acquire("gate").release();
@@ -56,11 +55,10 @@ class StileLockTest extends WithServer {
     locks.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(1))).onLost(lost::countDown);
     await()
         .pollInterval(Duration.ofMillis(300))
-        .until(
-            () -> {
-              System.gc();
-              return lost.getCount() == 0;
-            });
+        .until(() -> {
+          System.gc();
+          return lost.getCount() == 0;
+        });
     awaitFree("door");
   }
 
@@ -77,10 +75,8 @@ class StileLockTest extends WithServer {
   void workNeverRunsWithoutTheLock() throws Exception {
     StileLock held = locks.acquire("door");
     var ran = new AtomicBoolean();
-    assertThatThrownBy(
-            () ->
-                locks.runLocked(
-                    "door", DEFAULTS.withWait(Duration.ofNanos(1)), lock -> ran.set(true)))
+    assertThatThrownBy(() ->
+            locks.runLocked("door", DEFAULTS.withWait(Duration.ofNanos(1)), lock -> ran.set(true)))
         .isInstanceOf(NotGrantedException.class);
     assertThat(ran).isFalse();
     held.close();

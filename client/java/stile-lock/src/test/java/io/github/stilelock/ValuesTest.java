@@ -34,11 +34,10 @@ class ValuesTest extends WithServer {
     Watch watch = locks.watch("boss");
     assertThat(watch.next()).isEmpty();
     var change = Threads.start(watch::next).waiting();
-    Threads.start(
-        () -> {
-          locks.lead("boss", DEFAULTS.withValue("here"), term -> Thread.sleep(HOUR.toMillis()));
-          return null;
-        });
+    Threads.start(() -> {
+      locks.lead("boss", DEFAULTS.withValue("here"), term -> Thread.sleep(HOUR.toMillis()));
+      return null;
+    });
     assertThat(change.get().orElseThrow().value()).isEqualTo("here");
     var last = Threads.start(watch::next).waiting();
     locks.close();

@@ -87,11 +87,10 @@ public final class Fence {
       String separator,
       List<@Nullable Object> values) {
     var sql = new StringJoiner(separator);
-    columns.forEach(
-        (column, value) -> {
-          sql.add(checkName(column) + " = ?");
-          values.add(value);
-        });
+    columns.forEach((column, value) -> {
+      sql.add(checkName(column) + " = ?");
+      values.add(value);
+    });
     return sql;
   }
 

@@ -81,10 +81,9 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     Field driver = Stile.class.getDeclaredField("driver");
     driver.setAccessible(true);
     ((Driver) driver.get(client))
-        .execute(
-            now -> {
-              throw cause;
-            });
+        .execute(now -> {
+          throw cause;
+        });
     assertThatThrownBy(() -> getLockProvider().lock(lockConfig("other")))
         .isInstanceOf(LockException.class)
         .hasRootCause(cause);
@@ -139,11 +138,10 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
       SimpleLock lock = getLockProvider().lock(task).orElseThrow();
       String warning = "\"shedlock/slow\" still runs after the loss of its lock";
       await()
-          .until(
-              () -> {
-                timers.forEach(Runnable::run);
-                return lines.stream().anyMatch(line -> line.contains(warning));
-              });
+          .until(() -> {
+            timers.forEach(Runnable::run);
+            return lines.stream().anyMatch(line -> line.contains(warning));
+          });
       lock.unlock();
     } finally {
       logger.setFilter(null);
@@ -259,11 +257,10 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     var logging = new CompletableFuture<Void>();
     var unblocked = new CompletableFuture<Boolean>();
     Logger log = Logger.getLogger(StileLockProvider.class.getName());
-    log.setFilter(
-        entry -> {
-          logging.complete(null);
-          return unblocked.join();
-        });
+    log.setFilter(entry -> {
+      logging.complete(null);
+      return unblocked.join();
+    });
     try {
       assertThat(CompletableFuture.runAsync(extension.get())).succeedsWithin(Duration.ofSeconds(9));
       assertThat(logging).succeedsWithin(Duration.ofSeconds(60));

@@ -72,14 +72,13 @@ final class CallInTransaction {
   /** Runs the method under a new lock. */
   @Nullable Object acquire(Stile client, Duration limit, Locker locker) throws Exception {
     Object returned =
-        locker.callLocked(
-            lock -> {
-              boolean joined = run(lock);
-              boolean awaitsCommit = joined && written.stream().anyMatch(OpenTransaction::canWrite);
-              // The block itself reports a loss that has happened by now.
-              isPostponed = awaitsCommit && lock.isHeld();
-              return isPostponed ? postpone(client, lock, limit) : outcome();
-            });
+        locker.callLocked(lock -> {
+          boolean joined = run(lock);
+          boolean awaitsCommit = joined && written.stream().anyMatch(OpenTransaction::canWrite);
+          // The block itself reports a loss that has happened by now.
+          isPostponed = awaitsCommit && lock.isHeld();
+          return isPostponed ? postpone(client, lock, limit) : outcome();
+        });
     return isPostponed ? outcome() : returned;
   }
 

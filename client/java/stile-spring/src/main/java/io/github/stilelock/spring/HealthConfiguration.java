@@ -48,10 +48,9 @@ final class HealthConfiguration {
         ObjectProvider<Stile> clients, StileProperties properties) {
       return () ->
           problem(clients, properties)
-              .map(
-                  problem ->
-                      org.springframework.boot.actuate.health.Health.down()
-                          .withDetail("error", problem))
+              .map(problem ->
+                  org.springframework.boot.actuate.health.Health.down()
+                      .withDetail("error", problem))
               .orElseGet(org.springframework.boot.actuate.health.Health::up)
               .build();
     }

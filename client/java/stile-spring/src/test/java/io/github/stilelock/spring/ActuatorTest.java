@@ -49,55 +49,52 @@ class ActuatorTest {
     var events = new CopyOnWriteArrayList<StileEvent>();
     runner(server)
         .withBean(StileEventListener.class, () -> events::add)
-        .run(
-            context -> {
-              var meters = new SimpleMeterRegistry();
-              context.getBean(MeterBinder.class).bindTo(meters);
-              Stile client = context.getBean(Stile.class);
-              StileLock lock = client.acquire("door");
-              assertThatThrownBy(() -> client.acquire("door", Duration.ofMillis(50)))
-                  .isInstanceOf(NotGrantedException.class);
-              server.breakLock("door");
-              assertThatThrownBy(lock::release).isInstanceOf(LeaseLostException.class);
-              server.restart();
-              await().atMost(PATIENCE).until(() -> meters.counter("stile.reconnects").count() > 0);
-              client.close();
-              assertThatThrownBy(() -> client.acquire("door"));
+        .run(context -> {
+          var meters = new SimpleMeterRegistry();
+          context.getBean(MeterBinder.class).bindTo(meters);
+          Stile client = context.getBean(Stile.class);
+          StileLock lock = client.acquire("door");
+          assertThatThrownBy(() -> client.acquire("door", Duration.ofMillis(50)))
+              .isInstanceOf(NotGrantedException.class);
+          server.breakLock("door");
+          assertThatThrownBy(lock::release).isInstanceOf(LeaseLostException.class);
+          server.restart();
+          await().atMost(PATIENCE).until(() -> meters.counter("stile.reconnects").count() > 0);
+          client.close();
+          assertThatThrownBy(() -> client.acquire("door"));
 
-              for (String outcome : new String[] {"granted", "not_granted", "error"}) {
-                assertThat(meters.timer("stile.wait.duration", "outcome", outcome).count())
-                    .as(outcome)
-                    .isOne();
-              }
-              assertThat(meters.timer("stile.hold.duration").count()).isOne();
-              assertThat(meters.timer("stile.hold.duration").totalTime(TimeUnit.MILLISECONDS))
-                  .isGreaterThanOrEqualTo(50);
-              assertThat(meters.counter("stile.losses").count()).isOne();
-              assertThat(events).extracting(StileEvent::kind).contains(StileEvent.Kind.values());
-            });
+          for (String outcome : new String[] {"granted", "not_granted", "error"}) {
+            assertThat(meters.timer("stile.wait.duration", "outcome", outcome).count())
+                .as(outcome)
+                .isOne();
+          }
+          assertThat(meters.timer("stile.hold.duration").count()).isOne();
+          assertThat(meters.timer("stile.hold.duration").totalTime(TimeUnit.MILLISECONDS))
+              .isGreaterThanOrEqualTo(50);
+          assertThat(meters.counter("stile.losses").count()).isOne();
+          assertThat(events).extracting(StileEvent::kind).contains(StileEvent.Kind.values());
+        });
   }
 
   @Test
   void healthFollowsTheServer(TestServer server) {
     runner(server)
-        .run(
-            context -> {
-              await().atMost(PATIENCE).until(() -> health(context).startsWith("UP"));
-              server.kill(0);
-              assertThat(health(context)).startsWith("DOWN").contains("no active node");
-              server.start(0);
-              await().atMost(PATIENCE).until(() -> health(context).startsWith("UP"));
-            });
+        .run(context -> {
+          await().atMost(PATIENCE).until(() -> health(context).startsWith("UP"));
+          server.kill(0);
+          assertThat(health(context)).startsWith("DOWN").contains("no active node");
+          server.start(0);
+          await().atMost(PATIENCE).until(() -> health(context).startsWith("UP"));
+        });
   }
 
   @Test
   void failedClientIsDownAndSaysWhy(TestServer server) {
     runner(server)
-        .run(
-            context -> {
-              Faults.breakClient(context.getBean(Stile.class), new IllegalStateException("broken"));
-              assertThat(health(context)).startsWith("DOWN").contains("has failed", "broken");
-            });
+        .run(context -> {
+          Faults.breakClient(context.getBean(Stile.class), new IllegalStateException("broken"));
+          assertThat(health(context)).startsWith("DOWN").contains("has failed", "broken");
+        });
   }
 
   @Test
@@ -120,12 +117,11 @@ class ActuatorTest {
                 MeterRegistry.class.getPackageName(),
                 "org.springframework.boot.health",
                 "org.springframework.boot.actuate"))
-        .run(
-            context ->
-                assertThat(context)
-                    .hasSingleBean(Stile.class)
-                    .doesNotHaveBean("stileMetrics")
-                    .doesNotHaveBean("stileHealthIndicator"));
+        .run(context ->
+            assertThat(context)
+                .hasSingleBean(Stile.class)
+                .doesNotHaveBean("stileMetrics")
+                .doesNotHaveBean("stileHealthIndicator"));
     for (String property : new String[] {"stile", "defaults"}) {
       runner(server)
           .withPropertyValues("management.health." + property + ".enabled=false")

@@ -98,16 +98,15 @@ class CallInTransactionTest {
 
   @Test
   void laterCallsShareTheLockUntilTheCommit() {
-    inTransaction(
-        () -> {
-          long token = accounts.deposit();
-          assertThat(accounts.deposit()).isEqualTo(token);
-          assertThat(accounts.tokenIfFree()).isEqualTo(token);
-          accounts.inOwnTransaction();
-          in(transactions, PROPAGATION_REQUIRES_NEW, accounts::tokenIfFree);
-          assertThat(isHeld()).isTrue();
-          assertThatThrownBy(CurrentLock::get).isInstanceOf(IllegalStateException.class);
-        });
+    inTransaction(() -> {
+      long token = accounts.deposit();
+      assertThat(accounts.deposit()).isEqualTo(token);
+      assertThat(accounts.tokenIfFree()).isEqualTo(token);
+      accounts.inOwnTransaction();
+      in(transactions, PROPAGATION_REQUIRES_NEW, accounts::tokenIfFree);
+      assertThat(isHeld()).isTrue();
+      assertThatThrownBy(CurrentLock::get).isInstanceOf(IllegalStateException.class);
+    });
     assertThat(isHeld()).isFalse();
     assertThat(accounts.balance()).isEqualTo(2);
   }
@@ -120,22 +119,20 @@ class CallInTransactionTest {
           throw failure;
         };
     new TransactionTemplate(transactions)
-        .executeWithoutResult(
-            status -> {
-              assertThatThrownBy(() -> accounts.call(KEY, failing)).isSameAs(failure);
-              assertThat(isHeld()).isTrue();
-              status.setRollbackOnly();
-            });
+        .executeWithoutResult(status -> {
+          assertThatThrownBy(() -> accounts.call(KEY, failing)).isSameAs(failure);
+          assertThat(isHeld()).isTrue();
+          status.setRollbackOnly();
+        });
     assertThat(isHeld()).isFalse();
   }
 
   @Test
   void savepointDoesNotEndTheLock() {
-    inTransaction(
-        () -> {
-          in(transactions, PROPAGATION_NESTED, accounts::deposit);
-          assertThat(isHeld()).isTrue();
-        });
+    inTransaction(() -> {
+      in(transactions, PROPAGATION_NESTED, accounts::deposit);
+      assertThat(isHeld()).isTrue();
+    });
   }
 
   @Test
@@ -155,61 +152,55 @@ class CallInTransactionTest {
                     PROPAGATION_NOT_SUPPORTED,
                     () -> in(archive, PROPAGATION_REQUIRED, this::lock)));
     for (Runnable call : calls) {
-      inTransaction(
-          () -> {
-            call.run();
-            assertThat(isHeld()).as("call %d", calls.indexOf(call)).isFalse();
-          });
+      inTransaction(() -> {
+        call.run();
+        assertThat(isHeld()).as("call %d", calls.indexOf(call)).isFalse();
+      });
     }
     var readOnly = new TransactionTemplate(transactions);
     readOnly.setReadOnly(true);
-    readOnly.executeWithoutResult(
-        status -> {
-          assertThat(lock().isHeld()).isFalse();
-          Supplier<?> losing =
-              () -> {
-                server.breakLock(KEY);
-                return null;
-              };
-          assertThatThrownBy(() -> accounts.call(KEY, losing))
-              .isInstanceOf(LeaseLostException.class);
-        });
+    readOnly.executeWithoutResult(status -> {
+      assertThat(lock().isHeld()).isFalse();
+      Supplier<?> losing =
+          () -> {
+            server.breakLock(KEY);
+            return null;
+          };
+      assertThatThrownBy(() -> accounts.call(KEY, losing)).isInstanceOf(LeaseLostException.class);
+    });
   }
 
   @Test
   void explicitReleaseEndsTheLockOfAnEarlierCall() {
-    inTransaction(
-        () -> {
-          long token = accounts.deposit();
-          accounts.call(KEY, () -> CurrentLock.get().releaseAsync().join());
-          assertThat(isHeld()).isFalse();
-          assertThat(accounts.deposit()).isGreaterThan(token);
-          assertThat(isHeld()).isTrue();
-        });
+    inTransaction(() -> {
+      long token = accounts.deposit();
+      accounts.call(KEY, () -> CurrentLock.get().releaseAsync().join());
+      assertThat(isHeld()).isFalse();
+      assertThat(accounts.deposit()).isGreaterThan(token);
+      assertThat(isHeld()).isTrue();
+    });
     assertThat(accounts.balance()).isEqualTo(2);
   }
 
   @Test
   void transactionInsideTheMethodDoesNotEndTheLock() {
-    inTransaction(
-        () -> {
-          accounts.call(
-              KEY,
-              () -> {
-                in(transactions, PROPAGATION_REQUIRES_NEW, () -> {});
-                return accounts.deposit();
-              });
-          assertThat(isHeld()).isTrue();
-        });
+    inTransaction(() -> {
+      accounts.call(
+          KEY,
+          () -> {
+            in(transactions, PROPAGATION_REQUIRES_NEW, () -> {});
+            return accounts.deposit();
+          });
+      assertThat(isHeld()).isTrue();
+    });
   }
 
   @Test
   void lockOutlastsTheInnerTransactionOfAnotherDatabase() {
-    inTransaction(
-        () -> {
-          in(archive, PROPAGATION_REQUIRED, accounts::deposit);
-          assertThat(isHeld()).isTrue();
-        });
+    inTransaction(() -> {
+      in(archive, PROPAGATION_REQUIRED, accounts::deposit);
+      assertThat(isHeld()).isTrue();
+    });
   }
 
   @Test
@@ -273,11 +264,10 @@ class CallInTransactionTest {
             held.add(lock().isHeld());
           }
         };
-    inTransaction(
-        () -> {
-          TransactionSynchronizationManager.registerSynchronization(callbacks);
-          accounts.deposit();
-        });
+    inTransaction(() -> {
+      TransactionSynchronizationManager.registerSynchronization(callbacks);
+      accounts.deposit();
+    });
     assertThat(held).containsExactly(false, false, false);
   }
 
@@ -307,12 +297,11 @@ class CallInTransactionTest {
   void lockWaitsForBothTheFutureAndTheTransaction() {
     var early = new CompletableFuture<String>();
     var late = new FutureTask<>(() -> "done");
-    inTransaction(
-        () -> {
-          accounts.call(KEY, () -> early);
-          early.complete("done");
-          accounts.call(KEY, () -> late);
-        });
+    inTransaction(() -> {
+      accounts.call(KEY, () -> early);
+      early.complete("done");
+      accounts.call(KEY, () -> late);
+    });
     assertThat(isHeld()).isTrue();
     late.run();
   }

@@ -130,11 +130,10 @@ class DestructionOrderTest {
     for (Class<?> type : beans) {
       runner = runner.withBean(type.getSimpleName(), type);
     }
-    runner.run(
-        context -> {
-          observer.client = context.getBean(Stile.class);
-          context.getBeansOfType(Executor.class); // Boot creates its executors at their first use.
-        });
+    runner.run(context -> {
+      observer.client = context.getBean(Stile.class);
+      context.getBeansOfType(Executor.class); // Boot creates its executors at their first use.
+    });
     return observer;
   }
 
@@ -223,11 +222,10 @@ class DestructionOrderTest {
         .withInitializer(it -> it.getBeanFactory().addBeanPostProcessor(observer))
         .withBean("caller", LazyCaller.class)
         .withBean(Store.class)
-        .run(
-            context -> {
-              observer.client = context.getBean(Stile.class);
-              context.getBean(LazyCaller.class).store.flush();
-            });
+        .run(context -> {
+          observer.client = context.getBean(Stile.class);
+          context.getBean(LazyCaller.class).store.flush();
+        });
     assertThat(observer.destroyed).contains("caller");
     assertThat(observer.afterTheClient).isEmpty();
   }
@@ -268,25 +266,24 @@ class DestructionOrderTest {
           runner.withBean(
               executor, ThreadPoolTaskExecutor.class, DestructionOrderTest::waitingExecutor);
     }
-    runner.run(
-        context -> {
-          ThreadPoolExecutor pool =
-              context.getBean(executor, ThreadPoolTaskExecutor.class).getThreadPoolExecutor();
-          var begun = new CompletableFuture<Void>();
-          var closing = new CompletableFuture<Void>();
-          context.addApplicationListener(event -> closing.complete(null));
-          Runnable work =
-              () -> {
-                begun.complete(null);
-                closing.join();
-                if (executor.equals("taskExecutor")) {
-                  await().atMost(PATIENCE).until(pool::isShutdown);
-                }
-                EVENTS.add("held: " + CurrentLock.get().isHeld());
-              };
-          context.getBean(Exports.class).export(work);
-          begun.get();
-        });
+    runner.run(context -> {
+      ThreadPoolExecutor pool =
+          context.getBean(executor, ThreadPoolTaskExecutor.class).getThreadPoolExecutor();
+      var begun = new CompletableFuture<Void>();
+      var closing = new CompletableFuture<Void>();
+      context.addApplicationListener(event -> closing.complete(null));
+      Runnable work =
+          () -> {
+            begun.complete(null);
+            closing.join();
+            if (executor.equals("taskExecutor")) {
+              await().atMost(PATIENCE).until(pool::isShutdown);
+            }
+            EVENTS.add("held: " + CurrentLock.get().isHeld());
+          };
+      context.getBean(Exports.class).export(work);
+      begun.get();
+    });
     assertThat(EVENTS).containsExactly("held: true", "Exports is destroyed");
     assertThat(NODE.isHeld("export")).isFalse();
   }
@@ -334,12 +331,11 @@ class DestructionOrderTest {
   void clientThatTheApplicationRemovesClosesAtOnce() {
     starter
         .withBean(Exports.class)
-        .run(
-            context -> {
-              Stile client = context.getBean(Stile.class);
-              ((BeanDefinitionRegistry) context.getBeanFactory()).removeBeanDefinition("stile");
-              assertThat(client.isClosed()).isTrue();
-            });
+        .run(context -> {
+          Stile client = context.getBean(Stile.class);
+          ((BeanDefinitionRegistry) context.getBeanFactory()).removeBeanDefinition("stile");
+          assertThat(client.isClosed()).isTrue();
+        });
   }
 
   @Test

@@ -29,17 +29,16 @@ class DistributedLockTest {
         .withConfiguration(AutoConfigurations.of(StileAutoConfiguration.class))
         .withPropertyValues("stile.addresses=" + node.addresses())
         .withBean(User.class)
-        .run(
-            context -> {
-              User user = context.getBean(User.class);
-              assertThat(user.plain()).isInstanceOf(CompatibleLockRegistry.class);
-              assertThat(user.any()).isSameAs(user.views());
-              user.distributed().obtain("a").lock(Duration.ofHours(1));
-              user.distributed().obtain("b").tryLock(Duration.ofMinutes(1), Duration.ofHours(2));
-              context.getBean(CompatibleLockRegistry.class).renewLock("a", Duration.ofHours(3));
-              assertThat(user.views().obtain("a").current().lease()).hasHours(3);
-              assertThat(user.views().obtain("b").current().lease())
-                  .isGreaterThan(Duration.ofMinutes(119));
-            });
+        .run(context -> {
+          User user = context.getBean(User.class);
+          assertThat(user.plain()).isInstanceOf(CompatibleLockRegistry.class);
+          assertThat(user.any()).isSameAs(user.views());
+          user.distributed().obtain("a").lock(Duration.ofHours(1));
+          user.distributed().obtain("b").tryLock(Duration.ofMinutes(1), Duration.ofHours(2));
+          context.getBean(CompatibleLockRegistry.class).renewLock("a", Duration.ofHours(3));
+          assertThat(user.views().obtain("a").current().lease()).hasHours(3);
+          assertThat(user.views().obtain("b").current().lease())
+              .isGreaterThan(Duration.ofMinutes(119));
+        });
   }
 }

@@ -10,9 +10,8 @@ final class Faults {
 
   static void breakClient(Stile client, RuntimeException cause) {
     var driver = (Driver) ReflectionTestUtils.getField(client, "driver");
-    driver.execute(
-        now -> {
-          throw cause;
-        });
+    driver.execute(now -> {
+      throw cause;
+    });
   }
 }

@@ -46,13 +46,12 @@ class ShutdownTest {
 
     public static void main(String[] addresses) throws InterruptedException {
       LOG.setLevel(Level.FINE);
-      LOG.setFilter(
-          entry -> {
-            if (entry.getMessage().endsWith("lifeline accepted")) {
-              LIFELINES.release();
-            }
-            return false;
-          });
+      LOG.setFilter(entry -> {
+        if (entry.getMessage().endsWith("lifeline accepted")) {
+          LIFELINES.release();
+        }
+        return false;
+      });
       Job plain = start(addresses[0], "stile.name=plain");
       Job tied = start(addresses[0], "stile.free-after-exit=0s");
       LIFELINES.acquire();

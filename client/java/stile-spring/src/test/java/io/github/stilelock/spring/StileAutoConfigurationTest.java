@@ -77,11 +77,10 @@ class StileAutoConfigurationTest {
               "stile.addresses=" + node.addresses(),
               "stile.retry-for=60s",
               "stile.fast-release=true")
-          .run(
-              context -> {
-                StileLock lock = freshlyBroken(context.getBean(Stile.class), node);
-                assertThatCode(lock::close).doesNotThrowAnyException();
-              });
+          .run(context -> {
+            StileLock lock = freshlyBroken(context.getBean(Stile.class), node);
+            assertThatCode(lock::close).doesNotThrowAnyException();
+          });
     }
   }
 
@@ -104,14 +103,13 @@ class StileAutoConfigurationTest {
       unconfigured
           .withPropertyValues(
               "stile.addresses=" + node.addresses(), "stile.retry-for=60s", "stile.max-hold=1ms")
-          .run(
-              context -> {
-                StileLock lock = context.getBean(Stile.class).acquire("door");
-                var lost = new CompletableFuture<Boolean>();
-                lock.onLost(() -> lost.complete(true));
-                lost.get();
-                assertThatThrownBy(lock::close).hasMessageContaining("maxHold");
-              });
+          .run(context -> {
+            StileLock lock = context.getBean(Stile.class).acquire("door");
+            var lost = new CompletableFuture<Boolean>();
+            lock.onLost(() -> lost.complete(true));
+            lost.get();
+            assertThatThrownBy(lock::close).hasMessageContaining("maxHold");
+          });
     }
   }
 
@@ -119,11 +117,10 @@ class StileAutoConfigurationTest {
   void propertiesAgainstStuckLocksMayBeRelaxedButNotMisspelt() {
     runner
         .withPropertyValues("stile.maxHold=1m", "stile.free_after_exit=2s")
-        .run(
-            context ->
-                assertThat(context.getBean(StileProperties.class))
-                    .returns(Duration.ofMinutes(1), StileProperties::maxHold)
-                    .returns(Duration.ofSeconds(2), StileProperties::freeAfterExit));
+        .run(context ->
+            assertThat(context.getBean(StileProperties.class))
+                .returns(Duration.ofMinutes(1), StileProperties::maxHold)
+                .returns(Duration.ofSeconds(2), StileProperties::freeAfterExit));
     runner
         .withPropertyValues("stile.max-holt=1m")
         .run(context -> assertThat(context).getFailure().hasStackTraceContaining("stile.max-holt"));
@@ -133,9 +130,8 @@ class StileAutoConfigurationTest {
   void freeAfterExitIsChecked() {
     runner
         .withPropertyValues("stile.free-after-exit=2")
-        .run(
-            context ->
-                assertThat(context).getFailure().hasMessageContaining("stile.free-after-exit"));
+        .run(context ->
+            assertThat(context).getFailure().hasMessageContaining("stile.free-after-exit"));
     runner
         .withPropertyValues("stile.free-after-exit=-2s")
         .run(context -> assertThat(context).getFailure().hasMessageContaining("freeAfterExit is"));
@@ -165,22 +161,16 @@ class StileAutoConfigurationTest {
   void ownClientNeedsNoProperties() {
     unconfigured
         .withBean("own", Stile.class, () -> Stile.connect("127.0.0.1:1"))
-        .run(
-            context ->
-                assertThat(context)
-                    .hasSingleBean(Stile.class)
-                    .hasSingleBean(StileLockRegistry.class));
+        .run(context ->
+            assertThat(context).hasSingleBean(Stile.class).hasSingleBean(StileLockRegistry.class));
   }
 
   @Test
   void springIntegrationIsOptional() {
     runner
         .withClassLoader(new FilteredClassLoader(LockRegistry.class))
-        .run(
-            context ->
-                assertThat(context)
-                    .hasSingleBean(Stile.class)
-                    .doesNotHaveBean("stileLockRegistry"));
+        .run(context ->
+            assertThat(context).hasSingleBean(Stile.class).doesNotHaveBean("stileLockRegistry"));
   }
 
   @Test
@@ -218,14 +208,13 @@ class StileAutoConfigurationTest {
   void registriesAreInjectedByTheirInterfaces() {
     runner
         .withBean(RawUser.class)
-        .run(
-            context -> {
-              RawUser user = context.getBean(RawUser.class);
-              assertThat(user.plain()).isInstanceOf(StileLockRegistry.class);
-              assertThat(user.expirable()).isSameAs(user.renewable());
-              assertThatThrownBy(user.expirable().obtain("door")::lock)
-                  .isInstanceOf(CannotAcquireLockException.class);
-            });
+        .run(context -> {
+          RawUser user = context.getBean(RawUser.class);
+          assertThat(user.plain()).isInstanceOf(StileLockRegistry.class);
+          assertThat(user.expirable()).isSameAs(user.renewable());
+          assertThatThrownBy(user.expirable().obtain("door")::lock)
+              .isInstanceOf(CannotAcquireLockException.class);
+        });
   }
 
   @Test

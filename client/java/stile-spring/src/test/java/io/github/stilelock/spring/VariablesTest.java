@@ -31,10 +31,8 @@ class VariablesTest {
   }
 
   private static void assertLocks(ApplicationContextRunner runner) {
-    runner.run(
-        context ->
-            assertThat(context.getBean(Stile.class).acquire("door"))
-                .satisfies(lock -> lock.release()));
+    runner.run(context ->
+        assertThat(context.getBean(Stile.class).acquire("door")).satisfies(lock -> lock.release()));
   }
 
   @Test
@@ -81,10 +79,9 @@ class VariablesTest {
   }
 
   private static void assertFails(ApplicationContextRunner runner, String reason) {
-    runner.run(
-        context ->
-            assertThatThrownBy(() -> context.getBean(Stile.class).acquire("door"))
-                .hasMessageContaining(reason));
+    runner.run(context ->
+        assertThatThrownBy(() -> context.getBean(Stile.class).acquire("door"))
+            .hasMessageContaining(reason));
   }
 
   @Test
@@ -100,11 +97,10 @@ class VariablesTest {
     try (var node = new TestServer()) {
       for (String name : List.of("STILE_ADDRS", "STILE_ADRS", "STILE_ADDRESS")) {
         var runner = with(Map.of(name, " "));
-        runner.run(
-            context ->
-                assertThat(context)
-                    .getFailure()
-                    .hasMessageContainingAll(name + " is set", "STILE_ADDRS"));
+        runner.run(context ->
+            assertThat(context)
+                .getFailure()
+                .hasMessageContainingAll(name + " is set", "STILE_ADDRS"));
         assertLocks(runner.withPropertyValues("stile.addresses=" + node.addresses()));
       }
       assertLocks(with(Map.of("STILE_ADDRESSES", node.addresses())));

@@ -72,13 +72,12 @@ class WithLockStartupTest {
     runner
         .withPropertyValues("key=" + expression)
         .withBean(Configurable.class)
-        .run(
-            context ->
-                assertThat(
-                        context
-                            .getBean(Configurable.class)
-                            .run(LocalDate.of(2026, 1, 2), List.of(3, 4)))
-                    .isEqualTo(key));
+        .run(context ->
+            assertThat(
+                    context
+                        .getBean(Configurable.class)
+                        .run(LocalDate.of(2026, 1, 2), List.of(3, 4)))
+                .isEqualTo(key));
   }
 
   @ParameterizedTest
@@ -100,11 +99,8 @@ class WithLockStartupTest {
     runner
         .withPropertyValues(property)
         .withBean(Configurable.class)
-        .run(
-            context ->
-                assertThat(context)
-                    .getFailure()
-                    .hasMessageContainingAll("Configurable.run", reason));
+        .run(context ->
+            assertThat(context).getFailure().hasMessageContainingAll("Configurable.run", reason));
   }
 
   static class Pages {
@@ -125,15 +121,14 @@ class WithLockStartupTest {
     try (var warnings = new Warnings()) {
       runner
           .withBean(Pages.class)
-          .run(
-              context -> {
-                Pages pages = context.getBean(Pages.class);
-                List.of("plain", "not valid", "?", "é".repeat(128)).forEach(pages::edit);
-                assertThat(warnings.lines).isEmpty();
-                assertThat(pages.edit(text)).isEqualTo(Stile.keyOf(text));
-                pages.edit("zoë");
-                pages.delete(text);
-              });
+          .run(context -> {
+            Pages pages = context.getBean(Pages.class);
+            List.of("plain", "not valid", "?", "é".repeat(128)).forEach(pages::edit);
+            assertThat(warnings.lines).isEmpty();
+            assertThat(pages.edit(text)).isEqualTo(Stile.keyOf(text));
+            pages.edit("zoë");
+            pages.delete(text);
+          });
       String keys = "takes the key \"%s\" for \"%s\"".formatted(Stile.keyOf(text), shown);
       assertThat(warnings.lines)
           .satisfiesExactly(
@@ -395,12 +390,11 @@ class WithLockStartupTest {
   void beanMethodThatReturnsALambdaStopsTheStart(Class<?> type) {
     runner
         .withUserConfiguration(type)
-        .run(
-            context ->
-                assertThat(context)
-                    .getFailure()
-                    .rootCause()
-                    .hasMessageContainingAll("only the creation", "Stile.runLocked"));
+        .run(context ->
+            assertThat(context)
+                .getFailure()
+                .rootCause()
+                .hasMessageContainingAll("only the creation", "Stile.runLocked"));
   }
 
   static class MakesValues {
@@ -433,11 +427,10 @@ class WithLockStartupTest {
     for (boolean lazy : List.of(false, true)) {
       inView
           .withBean(Pages.class, Pages::new, bean -> bean.setLazyInit(lazy))
-          .run(
-              context ->
-                  assertThat(context)
-                      .getFailure()
-                      .hasMessageContainingAll("Pages.", "spring.jpa.open-in-view=false"));
+          .run(context ->
+              assertThat(context)
+                  .getFailure()
+                  .hasMessageContainingAll("Pages.", "spring.jpa.open-in-view=false"));
     }
     for (var starting :
         List.of(
@@ -486,13 +479,12 @@ class WithLockStartupTest {
         .withBean(
             "jdk", Orders.class, () -> (Orders) new ProxyFactory(new DefaultOrders()).getProxy())
         .withBean("repository", Orders.class, () -> ProxyFactory.getProxy(Orders.class, repository))
-        .run(
-            context -> {
-              assertThat(context.getBeansOfType(Orders.class).values())
-                  .hasSize(3)
-                  .allSatisfy(orders -> assertThat(orders.ship(7)).isEqualTo("orders/7"));
-              Function<String, String> bridged = context.getBean("plain", DefaultOrders.class);
-              assertThat(bridged.apply("door")).isEqualTo("door");
-            });
+        .run(context -> {
+          assertThat(context.getBeansOfType(Orders.class).values())
+              .hasSize(3)
+              .allSatisfy(orders -> assertThat(orders.ship(7)).isEqualTo("orders/7"));
+          Function<String, String> bridged = context.getBean("plain", DefaultOrders.class);
+          assertThat(bridged.apply("door")).isEqualTo("door");
+        });
   }
 }

@@ -377,11 +377,10 @@ class WithLockTest {
             lock.keepAsync(lock.lease());
             assertThatThrownBy(() -> Thread.sleep(60_000)).isInstanceOf(InterruptedException.class);
             await()
-                .until(
-                    () -> {
-                      driver.overrun().getQueue().forEach(Runnable::run);
-                      return overruns.lines.size() == 1;
-                    });
+                .until(() -> {
+                  driver.overrun().getQueue().forEach(Runnable::run);
+                  return overruns.lines.size() == 1;
+                });
             return null;
           };
       assertThatThrownBy(() -> shop.withoutTransaction("deaf", work))
@@ -495,11 +494,10 @@ class WithLockTest {
     savepoint.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
     Runnable retry =
         () -> {
-          savepoint.executeWithoutResult(
-              status -> {
-                shop.sellIfFree(7);
-                status.setRollbackOnly();
-              });
+          savepoint.executeWithoutResult(status -> {
+            shop.sellIfFree(7);
+            status.setRollbackOnly();
+          });
           shop.sellIfFree(7);
         };
     shop.inTransaction(7, Executors.callable(retry));

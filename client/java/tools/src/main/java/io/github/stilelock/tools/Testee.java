@@ -47,7 +47,8 @@ public final class Testee {
       """
       {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
       ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget",\
-      "fast_release","exit","renew","enter"]}""";
+      "fast_release","exit","renew","enter"]}\
+      """;
   private static final Map<Class<?>, String> ERRORS =
       Map.ofEntries(
           Map.entry(NotGrantedException.class, "timeout"),
@@ -310,15 +311,14 @@ public final class Testee {
 
   private static void describe(Optional<Holder> found, JsonObject reply) {
     reply.addProperty("held", found.isPresent());
-    found.ifPresent(
-        holder -> {
-          reply.addProperty("token", Long.toUnsignedString(holder.token()));
-          reply.addProperty("holders", holder.holders());
-          reply.addProperty("expires_in_ms", holder.expiresIn().toMillis());
-          if (holder.valueBytes().length > 0) {
-            reply.addProperty("value", HexFormat.of().formatHex(holder.valueBytes()));
-          }
-        });
+    found.ifPresent(holder -> {
+      reply.addProperty("token", Long.toUnsignedString(holder.token()));
+      reply.addProperty("holders", holder.holders());
+      reply.addProperty("expires_in_ms", holder.expiresIn().toMillis());
+      if (holder.valueBytes().length > 0) {
+        reply.addProperty("value", HexFormat.of().formatHex(holder.valueBytes()));
+      }
+    });
   }
 
   private static LockOptions options(JsonObject request) {

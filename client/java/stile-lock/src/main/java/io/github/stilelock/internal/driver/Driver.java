@@ -173,14 +173,13 @@ public final class Driver {
 
   /** Runs a step of a dial. The machine waits for its outcome, so it can't go on without one. */
   Future<?> submit(Runnable step) {
-    return workers.submit(
-        () -> {
-          try {
-            step.run();
-          } catch (Throwable e) {
-            fail(e);
-          }
-        });
+    return workers.submit(() -> {
+      try {
+        step.run();
+      } catch (Throwable e) {
+        fail(e);
+      }
+    });
   }
 
   public Failure failure() {
@@ -293,11 +292,10 @@ public final class Driver {
       return keep.result;
     }
     Keep ofClaim = claim.newKeep(leaseMillis, purpose);
-    execute(
-        now -> {
-          grant.keep(keep, now);
-          claim.keep(ofClaim, now);
-        });
+    execute(now -> {
+      grant.keep(keep, now);
+      claim.keep(ofClaim, now);
+    });
     return purpose == Keep.Purpose.FINAL ? keep.result : Claim.both(keep, ofClaim, grant);
   }
 
@@ -581,13 +579,12 @@ public final class Driver {
   private void terminate() {
     stopped = true;
     try {
-      execute(
-          now -> {
-            if (lifelines != null) {
-              lifelines.close();
-            }
-            sockets.close();
-          });
+      execute(now -> {
+        if (lifelines != null) {
+          lifelines.close();
+        }
+        sockets.close();
+      });
       closeSelector();
     } finally {
       endThreads();

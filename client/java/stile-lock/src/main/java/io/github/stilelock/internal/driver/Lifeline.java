@@ -111,23 +111,21 @@ final class Lifeline {
   private <T> void runStep(Callable<T> step, ObjLongConsumer<T> next, long resetsBefore) {
     try {
       T result = step.call();
-      all.driver.execute(
-          now -> {
-            if (resets == resetsBefore) {
-              dial = null;
-              next.accept(result, now);
-            } else if (result instanceof Transport late) {
-              late.reset();
-            }
-          });
+      all.driver.execute(now -> {
+        if (resets == resetsBefore) {
+          dial = null;
+          next.accept(result, now);
+        } else if (result instanceof Transport late) {
+          late.reset();
+        }
+      });
     } catch (Exception | Error e) {
-      all.driver.execute(
-          now -> {
-            if (resets == resetsBefore) {
-              dial = null;
-              fail(e.toString(), now);
-            }
-          });
+      all.driver.execute(now -> {
+        if (resets == resetsBefore) {
+          dial = null;
+          fail(e.toString(), now);
+        }
+      });
     }
   }
 

@@ -55,11 +55,10 @@ public final class Waits {
   private static CountDownLatch latchOf(CompletableFuture<?> future) {
     var done = new CountDownLatch(1);
     // Unlike whenComplete, this needs no memory to pass an error on, and the heap may be full.
-    future.handle(
-        (value, error) -> {
-          done.countDown();
-          return null;
-        });
+    future.handle((value, error) -> {
+      done.countDown();
+      return null;
+    });
     return done;
   }
 

@@ -76,15 +76,13 @@ public final class Claim {
 
   /** Returns a future for both keeps. That of the claim fails it only if the lock is lost. */
   public static CompletableFuture<@Nullable Void> both(Keep ofLock, Keep ofClaim, Grant lock) {
-    return ofLock.result.thenCompose(
-        kept ->
-            ofClaim.result.exceptionally(
-                error -> {
-                  if (error instanceof LeaseLostException) {
-                    throw lock.notHeld(true);
-                  }
-                  return null;
-                }));
+    return ofLock.result.thenCompose(kept ->
+        ofClaim.result.exceptionally(error -> {
+          if (error instanceof LeaseLostException) {
+            throw lock.notHeld(true);
+          }
+          return null;
+        }));
   }
 
   /** Stops the renewal, and leaves the claim to its lease unless a release follows. */

@@ -88,14 +88,13 @@ public final class Delivery extends FollowUp {
 
   /** The completion of {@link #written} may still be on its way in another thread. */
   public void forwardResult(CompletableFuture<@Nullable Void> block) {
-    result.whenComplete(
-        (none, error) -> {
-          if (error == null || unawaited) {
-            block.complete(null);
-          } else {
-            block.completeExceptionally(error);
-          }
-        });
+    result.whenComplete((none, error) -> {
+      if (error == null || unawaited) {
+        block.complete(null);
+      } else {
+        block.completeExceptionally(error);
+      }
+    });
   }
 
   void written() {

@@ -167,11 +167,10 @@ public final class Grant {
   /** From now on the lock is lost with its claim: SPEC.md 13.22. */
   void resumedWith(Claim claim) {
     this.claim = claim;
-    claim.onLoss(
-        () -> {
-          announceLoss(withLength("its claim has ended, so another caller may have resumed it"));
-          forget();
-        });
+    claim.onLoss(() -> {
+      announceLoss(withLength("its claim has ended, so another caller may have resumed it"));
+      forget();
+    });
   }
 
   void claimFor(Runnable onLoss) {

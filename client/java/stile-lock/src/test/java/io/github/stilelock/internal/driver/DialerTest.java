@@ -77,11 +77,10 @@ class DialerTest {
   private static void awaitCollection(WeakReference<?> reference) {
     await()
         .atMost(Duration.ofSeconds(30))
-        .until(
-            () -> {
-              System.gc();
-              return reference.refersTo(null);
-            });
+        .until(() -> {
+          System.gc();
+          return reference.refersTo(null);
+        });
   }
 
   private static SSLContext trusting(Path certificate) throws Exception {

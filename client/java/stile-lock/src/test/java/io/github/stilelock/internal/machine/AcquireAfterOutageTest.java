@@ -33,10 +33,9 @@ class AcquireAfterOutageTest {
   /** The end of an ordinary block waits for a second. The release's 5 s end at 5,000 ms. */
   static Stream<Arguments> releasesAndStarts() {
     return Stream.of("fast", "ordinary", "lost")
-        .flatMap(
-            kind ->
-                LongStream.of(1000, 4900, 5100, 6900)
-                    .mapToObj(startMillis -> Arguments.of(kind, startMillis)));
+        .flatMap(kind ->
+            LongStream.of(1000, 4900, 5100, 6900)
+                .mapToObj(startMillis -> Arguments.of(kind, startMillis)));
   }
 
   @ParameterizedTest

@@ -60,16 +60,14 @@ class OrderAndRoomTest {
       int high = low + 1 + random.nextInt(499 - low);
       acquire("a" + low, Wire.NO_LIMIT)
           .result
-          .thenAccept(
-              first ->
-                  acquire("a" + high, Wire.NO_LIMIT)
-                      .result
-                      .thenAccept(
-                          second -> {
-                            world.release(second);
-                            world.release(first);
-                            done.add(first);
-                          }));
+          .thenAccept(first ->
+              acquire("a" + high, Wire.NO_LIMIT)
+                  .result
+                  .thenAccept(second -> {
+                    world.release(second);
+                    world.release(first);
+                    done.add(first);
+                  }));
     }
     world.run(100);
     assertThat(active.connections).hasSizeBetween(7, 10);
@@ -88,11 +86,10 @@ class OrderAndRoomTest {
       int number = i;
       acquire("door", i % 3 == 0 ? Wire.NO_LIMIT : 600_000 + random.nextInt(600_000))
           .result
-          .thenAccept(
-              grant -> {
-                order.add(number);
-                world.release(grant);
-              });
+          .thenAccept(grant -> {
+            order.add(number);
+            world.release(grant);
+          });
     }
     return order;
   }

@@ -166,13 +166,12 @@ class OutageTest {
 
   @Test
   void repeatedGrantOfARecordIsNotReleased() {
-    repeatGrantAfter(
-        grant -> {
-          var finish = new Keep(world.machine, grant, 60_000, Keep.Purpose.FINAL, "done");
-          grant.keep(finish, world.now);
-          world.run(10);
-          assertThat(finish.result).isCompleted();
-        });
+    repeatGrantAfter(grant -> {
+      var finish = new Keep(world.machine, grant, 60_000, Keep.Purpose.FINAL, "done");
+      grant.keep(finish, world.now);
+      world.run(10);
+      assertThat(finish.result).isCompleted();
+    });
   }
 
   private void repeatGrantAfter(Consumer<Grant> passOn) {

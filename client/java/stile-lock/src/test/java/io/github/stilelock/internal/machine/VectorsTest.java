@@ -68,11 +68,10 @@ class VectorsTest {
   void claims() throws IOException {
     assertThat(load("claims"))
         .isNotEmpty()
-        .allSatisfy(
-            vector -> {
-              long token = Long.parseUnsignedLong(field(vector, "token"));
-              assertThat(Claim.key(field(vector, "key"), token)).isEqualTo(field(vector, "claim"));
-            });
+        .allSatisfy(vector -> {
+          long token = Long.parseUnsignedLong(field(vector, "token"));
+          assertThat(Claim.key(field(vector, "key"), token)).isEqualTo(field(vector, "claim"));
+        });
   }
 
   @Test
@@ -88,19 +87,15 @@ class VectorsTest {
     JsonObject all = read("value-lines").getAsJsonObject();
     assertThat(objects(all.get("requests")).filter(vector -> vector.has("request")))
         .isNotEmpty()
-        .allSatisfy(
-            vector ->
-                assertThat(line(vector.getAsJsonObject("request")))
-                    .isEqualTo(field(vector, vector.has("shortest") ? "shortest" : "line") + "\n"));
+        .allSatisfy(vector ->
+            assertThat(line(vector.getAsJsonObject("request")))
+                .isEqualTo(field(vector, vector.has("shortest") ? "shortest" : "line") + "\n"));
     assertThat(objects(all.get("answers")))
         .isNotEmpty()
-        .allSatisfy(
-            vector ->
-                assertThat(Answer.parse(field(vector, "line")))
-                    .isEqualTo(
-                        vector.get("answer") instanceof JsonObject answer
-                            ? withValue(answer)
-                            : null));
+        .allSatisfy(vector ->
+            assertThat(Answer.parse(field(vector, "line")))
+                .isEqualTo(
+                    vector.get("answer") instanceof JsonObject answer ? withValue(answer) : null));
   }
 
   private static Answer withValue(JsonObject answer) {
@@ -120,9 +115,8 @@ class VectorsTest {
   void codes() throws IOException {
     assertThat(load("codes"))
         .isNotEmpty()
-        .allMatch(
-            vector ->
-                mayHaveHappened(field(vector, "code")) != vector.get("no_effect").getAsBoolean());
+        .allMatch(vector ->
+            mayHaveHappened(field(vector, "code")) != vector.get("no_effect").getAsBoolean());
     assertThat(mayHaveHappened("new-code")).isTrue();
   }
 
