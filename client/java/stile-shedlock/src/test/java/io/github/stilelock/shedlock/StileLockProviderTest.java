@@ -249,6 +249,13 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
             extension.set(task);
             return null;
           }
+
+          // ShedLock 7.12 schedules each extension by itself.
+          @Override
+          public ScheduledFuture<?> schedule(Runnable task, long delay, TimeUnit unit) {
+            extension.set(task);
+            return null;
+          }
         };
     new KeepAliveLockProvider(getLockProvider(), manual)
         .lock(lockConfig("job", Duration.ofHours(1), Duration.ZERO))
