@@ -12,6 +12,11 @@
   <name>Stile client</name>
   <description>Distributed locks with fair queues and fencing tokens.</description>
 
+  <properties>
+    <!-- The script check sets it. A run with -Dtest may choose no test for virtual threads. -->
+    <virtual.required>false</virtual.required>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
@@ -28,20 +33,20 @@
     <dependency>
       <groupId>com.h2database</groupId>
       <artifactId>h2</artifactId>
-      <version>2.5.252</version>
+      <version>2.6.260</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-sdk-testing</artifactId>
-      <version>1.68.0</version>
+      <version>1.69.1</version>
       <scope>test</scope>
     </dependency>
     <!-- The client knows the lazy types of these libraries by their names. -->
     <dependency>
       <groupId>io.projectreactor</groupId>
       <artifactId>reactor-core</artifactId>
-      <version>3.9.0</version>
+      <version>3.9.1</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -59,7 +64,7 @@
     <dependency>
       <groupId>io.smallrye.reactive</groupId>
       <artifactId>mutiny</artifactId>
-      <version>3.3.0</version>
+      <version>3.3.2</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -78,44 +83,25 @@
           <!-- The tests mostly wait, and the other modules wait for this one. -->
           <forkCount>2</forkCount>
         </configuration>
+        <executions>
+          <!-- Runs the tests of the API again on virtual threads. -->
+          <execution>
+            <id>virtual-threads</id>
+            <goals>
+              <goal>test</goal>
+            </goals>
+            <configuration>
+              <groups>threads</groups>
+              <reportNameSuffix>virtual</reportNameSuffix>
+              <failIfNoTests>${virtual.required}</failIfNoTests>
+              <systemPropertyVariables>
+                <stile.virtual>true</stile.virtual>
+                <jdk.virtualThreadScheduler.parallelism>1</jdk.virtualThreadScheduler.parallelism>
+              </systemPropertyVariables>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>
-
-  <profiles>
-    <!-- Runs the tests of the API again on virtual threads, with a JDK of version 21 or later. -->
-    <profile>
-      <id>virtual-threads</id>
-      <activation>
-        <property>
-          <name>newer.jdk</name>
-        </property>
-      </activation>
-      <build>
-        <plugins>
-          <plugin>
-            <artifactId>maven-surefire-plugin</artifactId>
-            <executions>
-              <execution>
-                <id>virtual-threads</id>
-                <goals>
-                  <goal>test</goal>
-                </goals>
-                <configuration>
-                  <jvm>${newer.jdk}/bin/java</jvm>
-                  <groups>threads</groups>
-                  <failIfNoTests>true</failIfNoTests>
-                  <reportNameSuffix>virtual</reportNameSuffix>
-                  <systemPropertyVariables>
-                    <stile.virtual>true</stile.virtual>
-                    <jdk.virtualThreadScheduler.parallelism>1</jdk.virtualThreadScheduler.parallelism>
-                  </systemPropertyVariables>
-                </configuration>
-              </execution>
-            </executions>
-          </plugin>
-        </plugins>
-      </build>
-    </profile>
-  </profiles>
 </project>

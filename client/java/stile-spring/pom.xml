@@ -13,9 +13,9 @@
   <description>An annotation for locks, a LockRegistry for Spring Integration, and auto-configuration for Spring Boot.</description>
 
   <properties>
-    <spring-boot.version>4.2.0</spring-boot.version>
+    <spring-boot.version>4.2.1</spring-boot.version>
     <other-boot.health>spring-boot-actuator</other-boot.health>
-    <kotlin.version>2.4.21</kotlin.version>
+    <kotlin.version>2.5.0</kotlin.version>
     <excludedGroups>kotlin</excludedGroups>
   </properties>
 
@@ -67,7 +67,7 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-health</artifactId>
-      <version>4.2.0</version>
+      <version>4.2.1</version>
       <optional>true</optional>
     </dependency>
     <!-- Without it the compiler warns of the annotations of Health. -->
@@ -158,7 +158,7 @@
   </build>
 
   <profiles>
-    <!-- For the script check-versions. Kotlin's compiler is too large and too slow for each build. -->
+    <!-- For the script check-kotlin. Kotlin's compiler is too large and too slow for each build. -->
     <profile>
       <id>kotlin</id>
       <properties>

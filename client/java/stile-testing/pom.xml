@@ -13,7 +13,7 @@
   <description>A real Stile server for tests, with an extension for JUnit and Spring.</description>
 
   <properties>
-    <spring.version>7.1.0</spring.version>
+    <spring.version>7.1.1</spring.version>
   </properties>
 
   <!-- Not stile-lock, whose own tests need this artifact. -->

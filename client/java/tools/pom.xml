@@ -35,7 +35,7 @@
     <dependency>
       <groupId>org.redisson</groupId>
       <artifactId>redisson</artifactId>
-      <version>4.8.0</version>
+      <version>4.9.0</version>
     </dependency>
     <dependency>
       <groupId>redis.clients</groupId>
@@ -71,7 +71,6 @@
           <includeScope>runtime</includeScope>
           <stripVersion>true</stripVersion>
           <overWriteReleases>true</overWriteReleases>
-          <silent>true</silent>
         </configuration>
         <executions>
           <execution>
@@ -84,7 +83,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-failsafe-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
         <configuration>
           <environmentVariables>
             <STILED>${stiled}</STILED>

@@ -20,7 +20,6 @@ import java.util.concurrent.Semaphore;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.condition.OS;
@@ -30,7 +29,6 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Holders with freeAfterExit that die, and others that only look dead: SPEC.md 13.29. */
-@Tag("threads") // So that the newer JDK runs it too: each JDK closes sockets in its own way.
 @EnabledOnOs(value = OS.LINUX, disabledReason = "only servers on Linux offer the profile exit")
 class ExitTest {
   private static final Duration HOUR = Duration.ofHours(1);

@@ -32,7 +32,7 @@ final class Threads implements InvocationInterceptor {
     }
   }
 
-  static <T> Task<T> start(Body<T> body) throws ReflectiveOperationException {
+  static <T> Task<T> start(Body<T> body) {
     var result = new CompletableFuture<T>();
     Runnable task =
         () -> {
@@ -42,13 +42,9 @@ final class Threads implements InvocationInterceptor {
             result.completeExceptionally(e);
           }
         };
-    if (Boolean.getBoolean("stile.virtual")) {
-      Method start = Thread.class.getMethod("startVirtualThread", Runnable.class);
-      return new Task<>((Thread) start.invoke(null, task), result);
-    }
-    var thread = new Thread(task);
-    thread.start();
-    return new Task<>(thread, result);
+    Thread.Builder kind =
+        Boolean.getBoolean("stile.virtual") ? Thread.ofVirtual() : Thread.ofPlatform();
+    return new Task<>(kind.start(task), result);
   }
 
   @Override

@@ -53,7 +53,7 @@ class KotlinRecipeTest extends Recipe {
                 classPath,
                 "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler",
                 "-no-stdlib",
-                "-jvm-target=17",
+                "-jvm-target=25",
                 "-cp",
                 classPath,
                 "-d",

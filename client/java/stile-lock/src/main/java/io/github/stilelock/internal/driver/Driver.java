@@ -133,8 +133,8 @@ public final class Driver {
   private void changeExitHook(Consumer<Thread> change) {
     try {
       change.accept(exitHook);
-    } catch (IllegalStateException | SecurityException ignored) {
-      // The JVM is exiting already, or allows no hooks.
+    } catch (IllegalStateException ignored) {
+      // The JVM is exiting already.
     }
   }
 

@@ -97,8 +97,8 @@ public final class Waits {
       if (blocker.hasBegun) {
         throw e;
       }
-      // The pool is at its limit, can't start a thread, or is stopping. A stopping pool of a newer
-      // JDK throws an InterruptedException, also if the thread has no interrupt.
+      // The pool is at its limit, can't start a thread, or is stopping. A stopping pool throws an
+      // InterruptedException, also if the thread has no interrupt.
       blocker.block();
     }
     return blocker.isInTime;

@@ -120,7 +120,7 @@ public final class Wire {
   }
 
   public static long ceilMillis(long nanos) {
-    return -Math.floorDiv(-nanos, MILLISECOND);
+    return Math.ceilDiv(nanos, MILLISECOND);
   }
 
   static boolean isKey(String bytes) {
