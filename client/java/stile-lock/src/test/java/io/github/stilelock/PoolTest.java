@@ -165,8 +165,10 @@ class PoolTest extends WithServer {
     pool = new ForkJoinPool(2);
     StileLock holder = locks.acquire("door");
     FutureTask<StileLock> interruptible = waitInPool(() -> locks.acquire("door"));
+    var thread = new AtomicReference<Thread>();
     FutureTask<StileLock> uninterruptible =
         waitInPool(() -> {
+          thread.set(Thread.currentThread());
           LockView view = locks.asLock("door");
           view.lock();
           assertThat(Thread.currentThread().isInterrupted()).isTrue();
@@ -177,6 +179,10 @@ class PoolTest extends WithServer {
         .failsWithin(PATIENCE_SECONDS, SECONDS)
         .withThrowableThat()
         .withCauseInstanceOf(InterruptedException.class);
+    // The other thread takes its interrupt and blocks again, instead of spinning.
+    await()
+        .atMost(PATIENCE_SECONDS, SECONDS)
+        .until(() -> !thread.get().isInterrupted() && isBlocked(thread.get()));
     holder.close();
     uninterruptible.get(PATIENCE_SECONDS, SECONDS).close();
     awaitFree("door");

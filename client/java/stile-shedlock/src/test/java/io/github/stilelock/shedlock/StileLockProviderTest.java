@@ -104,7 +104,15 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
   @Test
   void extensionRunsNoOtherTaskOfAPool() throws Exception {
     SimpleLock lock = getLockProvider().lock(lockConfig("job")).orElseThrow();
-    Callable<?> extend = () -> lock.extend(Duration.ofHours(1), Duration.ZERO).orElseThrow();
+    // On a busy machine, a single answer may arrive before the wait for it has begun.
+    Callable<?> extend =
+        () -> {
+          SimpleLock extended = lock;
+          for (int i = 0; i < 20; i++) {
+            extended = extended.extend(Duration.ofHours(1), Duration.ZERO).orElseThrow();
+          }
+          return extended;
+        };
     assertThat(BusyPool.runsOtherTask(ForkJoinPool.commonPool(), extend)).isFalse();
   }
 

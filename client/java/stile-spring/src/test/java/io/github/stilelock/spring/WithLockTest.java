@@ -326,12 +326,19 @@ class WithLockTest {
           later.execute(work::quietlyInvoke);
           return work;
         };
-    Callable<?> forked = () -> ForkJoinTask.adapt(() -> {}).fork();
+    var ranOnCaller = new CompletableFuture<Boolean>();
+    Callable<?> forked =
+        () -> {
+          Thread caller = Thread.currentThread();
+          return ForkJoinTask.adapt(() -> ranOnCaller.complete(Thread.currentThread() == caller))
+              .fork();
+        };
     for (Callable<?> inner : List.of(stage, task, forked)) {
       Callable<?> outer = () -> shop.withoutTransaction("nested", inner) != null;
       Callable<?> call = () -> shop.withoutTransaction("nested", outer);
       assertThat(BusyPool.runsOtherTask(ForkJoinPool.commonPool(), call)).isFalse();
     }
+    assertThat(ranOnCaller).isCompletedWithValue(false);
   }
 
   @Test
