@@ -99,7 +99,7 @@ func (m *Machine) errorOf(f *Failure) error {
 	shown := *f
 	r, isRefusal := f.Reason.(*refusal)
 	if isRefusal {
-		shown.Reason = r.error
+		shown.Reason = r.err
 	}
 	f.err = m.settings.NewError(&shown)
 	return f.err
