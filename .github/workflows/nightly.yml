@@ -116,21 +116,13 @@ jobs:
           go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: make java-versions
-  # The target gets its versions of Node.js from conda-forge.
   node-versions:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          fetch-depth: 0
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version: "1.27"
-          cache-dependency-path: "**/go.sum"
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with:
-          python-version: "3.15"
-      - run: make test-deps
+          node-version: "26"
       - run: make node-versions
   go-versions:
     runs-on: ubuntu-24.04
