@@ -120,8 +120,8 @@ def test_an_http_port_is_named() -> None:
 
 
 def test_an_old_python_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "version_info", (3, 10, 12))
-    with pytest.raises(ImportError, match=r"needs Python 3\.11 or later"):
+    monkeypatch.setattr(sys, "version_info", (3, 14, 8))
+    with pytest.raises(ImportError, match=r"needs Python 3\.15 or later"):
         runpy.run_path(str(Path(stile.__file__).with_name("_python_version.py")))
 
 

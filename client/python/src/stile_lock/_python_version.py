@@ -2,7 +2,7 @@
 
 import sys
 
-OLDEST = (3, 11)
+OLDEST = (3, 15)
 
 if sys.version_info < OLDEST:
-    raise ImportError(f"stile_lock needs Python 3.11 or later, but {sys.executable} is Python {sys.version.split()[0]}")
+    raise ImportError(f"stile_lock needs Python 3.15 or later, but {sys.executable} is Python {sys.version.split()[0]}")
