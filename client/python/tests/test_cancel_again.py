@@ -32,10 +32,6 @@ async def swallow(count: int, uncancel: bool = False) -> None:
             this_task().uncancel()
 
 
-async def send() -> None:
-    pass
-
-
 def this_task() -> asyncio.Task[Any]:
     task = asyncio.current_task()
     assert task
@@ -242,54 +238,3 @@ def test_a_clean_up_can_shield_itself(run: Run) -> None:
     steps: list[str] = []
     run(test)
     assert steps == ["cleaned", "left"]
-
-
-@pytest.mark.parametrize("in_a_generator", [False, True])
-def test_a_cancellation_that_wait_for_drops_is_replaced_at_once(
-    run: Run, monkeypatch: pytest.MonkeyPatch, in_a_generator: bool
-) -> None:
-    """The work has the loop of redis-py. The loss meets it at each of its steps, and must cancel it exactly once."""
-    monkeypatch.setattr("stile_lock._overrun.STOP_WITHIN", 3600.0)
-
-    async def notify_after(turns: int, lock: stile.AsyncLock) -> None:
-        for _ in range(turns):
-            await asyncio.sleep(0)
-        lock._loss.notify()
-
-    async def block(locks: stile.AsyncClient, turns: int) -> None:
-        async with locks.lock("door") as lock, asyncio.TaskGroup() as group:
-            group.create_task(notify_after(turns, lock))
-            with pytest.raises(asyncio.CancelledError):
-                for _ in range(100):
-                    await asyncio.wait_for(send(), 30)
-                    await asyncio.sleep(0)
-            await asyncio.sleep(0.001)  # a clean-up
-            assert this_task().cancelling() == 1
-
-    async def rows(locks: stile.AsyncClient, turns: int) -> AsyncGenerator[None, None]:
-        await block(locks, turns)
-        yield
-
-    async def test(locks: stile.AsyncClient) -> None:
-        for turns in range(8):
-            await (anext(rows(locks, turns)) if in_a_generator else block(locks, turns))
-            assert this_task().cancelling() == 0
-
-    run(test)
-
-
-@pytest.mark.parametrize("timeout", [None, 30])
-def test_a_cancellation_that_wait_for_passes_on_is_not_repeated(
-    run: Run, monkeypatch: pytest.MonkeyPatch, timeout: float | None
-) -> None:
-    monkeypatch.setattr("stile_lock._overrun.STOP_WITHIN", 3600.0)
-
-    async def test(locks: stile.AsyncClient) -> None:
-        async with locks.lock("door") as lock:
-            future = asyncio.create_task(asyncio.sleep(30) if timeout else send())  # send ends before the cancellation
-            lock._loss.notify()
-            with pytest.raises(asyncio.CancelledError):
-                await asyncio.wait_for(future, timeout)
-            await asyncio.sleep(0.001)  # a clean-up
-
-    run(test)

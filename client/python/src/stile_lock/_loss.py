@@ -11,7 +11,7 @@ from types import FrameType
 from typing import Any, Literal
 
 from . import _overrun
-from ._awaits import generators_of, watch_wait_for
+from ._awaits import generators_of
 from ._driver.runtime import running_loop
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
@@ -102,25 +102,10 @@ class Loss(_overrun.Overrun):
 
     def _cancel_task(self, task: asyncio.Task[Any]) -> None:
         self.cancellations = self._in_force(task)
-        was_dropped = watch_wait_for(task)
         if task.cancel():
             self.cancellations += 1
-            task.get_loop().call_soon(self._follow_up, task, was_dropped)  # after the task's next step
-
-    def _follow_up(self, task: asyncio.Task[Any], was_dropped: Callable[[], bool]) -> None:
-        """A cancellation that never reached the work has begun no clean-up, so it is replaced at once."""
-        if self._loop is None or self._work is None:
-            return
-        if not was_dropped():
-            self._loop.call_later(self._pause, self._cancel_again)
+            task.get_loop().call_later(self._pause, self._cancel_again)
             self._pause = CANCEL_AGAIN
-            return
-        task.uncancel()
-        self.cancellations -= 1
-        if self._generator is None or self._generator in generators_of(task):
-            self._cancel_task(task)
-        else:
-            self._cancel()
 
     def cancel_generator(self, tasks: dict[FrameType, asyncio.Task[Any]]) -> bool:
         """Cancels the task that runs the block's generator. Returns False if the search for that task must go on."""
