@@ -12,7 +12,6 @@ from collections.abc import Callable
 from typing import Any
 
 from . import fork
-from .parking import parked_at_exit
 from .runtime import native_id, patched_gevent
 
 IDLE_WITHIN = 0.01  # how long a hub runs to show whether it has work
@@ -26,7 +25,7 @@ def start_thread(run: Callable[[], None], name: str) -> None:
         # The first hub and its monitor import modules, and two hubs that do so at once can deadlock or fail.
         hub = gevent.get_hub()
         hub.start_periodic_monitoring_thread()  # does nothing unless the program has enabled the monitor
-        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (parked_at_exit()(run), native_id()))
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, native_id()))
     else:
         thread = threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True)
         contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
