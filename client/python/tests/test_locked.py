@@ -245,7 +245,6 @@ class Payment:
 """
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="an older Python evaluates annotations at the `def`")
 def test_annotations_may_name_undefined_types() -> None:
     names: dict[str, Any] = {"sys": sys}
     exec(compile(UNDEFINED_TYPES, "shop.py", "exec", dont_inherit=True), names)

@@ -112,7 +112,7 @@ class Dialler:
             self._post(lambda now: then(result, now))
 
         try:
-            if sys.is_finalizing():  # before Python 3.12, the thread would start and never run
+            if sys.is_finalizing():  # Python refuses a thread then, but gevent and eventlet would start a greenlet
                 raise RuntimeError("the interpreter is shutting down")
             start_helper(run)
         except RuntimeError as error:  # too many threads, or the interpreter is about to end

@@ -18,7 +18,7 @@ _held: contextvars.ContextVar[tuple[Entry, ...]] = contextvars.ContextVar("stile
 
 _probe: contextvars.ContextVar[None] = contextvars.ContextVar("stile_lock.probe")
 
-THREADS_INHERIT = bool(getattr(sys.flags, "thread_inherit_context", False))  # as in a free-threaded Python
+THREADS_INHERIT = bool(sys.flags.thread_inherit_context)  # as in a free-threaded Python
 
 
 @contextlib.contextmanager

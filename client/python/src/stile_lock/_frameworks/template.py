@@ -6,12 +6,13 @@ import inspect
 import logging
 import re
 import string
-import sys
 import threading
 import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import FunctionType
 from typing import Any
+
+import annotationlib
 
 from .._driver.log import Log
 from .._keys import key_of
@@ -24,13 +25,9 @@ _ADDRESS = re.compile(r"<.* at 0x[0-9A-Fa-f]+>")
 
 
 def signature_of(func: Callable[..., object]) -> inspect.Signature:
-    """Since Python 3.14, an annotation may name a type that is defined later, or only for the type checker."""
-    func = with_true_signature(func)
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        return inspect.signature(_without_annotations(func), annotation_format=annotationlib.Format.FORWARDREF)
-    return inspect.signature(func)
+    """An annotation may name a type that is defined later, or only for the type checker."""
+    func = _without_annotations(with_true_signature(func))
+    return inspect.signature(func, annotation_format=annotationlib.Format.FORWARDREF)
 
 
 def _without_annotations(func: Callable[..., object]) -> Callable[..., object]:

@@ -118,7 +118,7 @@ class Acquire(Routed):
         """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
         default; a share of 0 allows any number of holders.
         """
-        Routed.__init__(self, machine, key, needs_of(share, value), notify)
+        super().__init__(machine, key, needs_of(share, value), notify)
         self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
         self.share, self._leads, self._value = share, leads, value
         self.grant: Grant | None = None
@@ -200,7 +200,7 @@ class Acquire(Routed):
         elif place.before and place.before.request:
             self._follow(place.before.request.conn, now)
         elif not (self.key in self.machine.releasing and self._follows_release(now)):
-            Routed.route(self, now)
+            super().route(now)
 
     def _follows_release(self, now: float) -> bool:
         """On another connection the acquire could overtake the release, and find the key held."""

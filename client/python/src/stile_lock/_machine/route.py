@@ -61,7 +61,7 @@ class Routed(Call):
         self, machine: RouteHost, key: bytes, needs: frozenset[bytes], notify: Callable[[], None] | None
     ) -> None:
         """needs are the profiles that the server must have."""
-        Call.__init__(self, machine, notify)  # every lock passes here, and super() is slow in Python 3.11
+        super().__init__(machine, notify)
         self.key, self._needs = key, needs
         self._request: Request | None = None
         self._queue: Queue | None = None  # where it waits for a connection
