@@ -50,7 +50,7 @@ def database(init: str, serve: str, connect: Callable[[str], Any]) -> Iterator[C
             try:
                 connect(folder).close()
                 break
-            except (psycopg.OperationalError, pymysql.OperationalError):
+            except psycopg.OperationalError, pymysql.OperationalError:
                 assert server.poll() is None
                 time.sleep(0.05)
         yield functools.partial(connect, folder)

@@ -168,7 +168,7 @@ def test_nested_blocks_of_two_lost_locks(run: Run) -> None:
 
 
 def test_a_generator_is_cancelled_again_in_whichever_task_runs_it(run: Run) -> None:
-    async def rows(locks: stile.AsyncClient) -> AsyncGenerator[None, None]:
+    async def rows(locks: stile.AsyncClient) -> AsyncGenerator[None]:
         async with locks.lock("door") as lock:
             expire(lock)
             await swallow(2)
@@ -176,7 +176,7 @@ def test_a_generator_is_cancelled_again_in_whichever_task_runs_it(run: Run) -> N
             await swallow(2)
             await asyncio.sleep(30)
 
-    async def finish(generator: AsyncGenerator[None, None]) -> None:
+    async def finish(generator: AsyncGenerator[None]) -> None:
         with pytest.raises(stile.LeaseLost):
             await anext(generator)
         await assert_left_alone()

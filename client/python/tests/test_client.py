@@ -14,15 +14,13 @@ import time
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
 import stile_lock as stile
 from stile_lock._base import LeadPauses
 from stile_lock.testing import Server
-
-T = TypeVar("T")
 
 
 @pytest.fixture(autouse=True)
@@ -43,7 +41,7 @@ def becomes_free(client: stile.Client, key: str) -> bool:
     return True
 
 
-def served(call: Callable[[], T]) -> T:
+def served[T](call: Callable[[], T]) -> T:
     """Repeats a call with a short wait until a server has answered in time, which a busy machine may not do at once."""
     while True:
         try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import threading
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 from table import Table
@@ -17,10 +16,8 @@ from stile_lock._machine.query import Change
 from stile_lock._machine.several import AcquireAll
 from stile_lock.testing import Server
 
-C = TypeVar("C", bound=Call)
 
-
-def begin(world: World, call: C) -> C:
+def begin[C: Call](world: World, call: C) -> C:
     world.machine.begin(call, world.now)
     return call
 

@@ -234,7 +234,7 @@ def test_a_value_that_can_be_awaited_is_returned(stile_node: str) -> None:
 
 def test_a_deferred_of_twisted_is_a_value_only_if_it_has_fired(stile_node: str) -> None:
     @defer.inlineCallbacks
-    def waits(*_: object) -> Generator[Any, None, None]:
+    def waits(*_: object) -> Generator[Any]:
         yield defer.Deferred()
 
     def waits_in_a_callback(*_: object) -> object:

@@ -64,7 +64,7 @@ T = TypeVar("T")
 H = TypeVar("H", bound="Hold")
 
 
-def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
+def perform[T](driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
     """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = Waiter()
     call.notify, call.warnings = waiter.notify, []
@@ -711,7 +711,7 @@ class Client(BaseClient):
         call = Look(driver.machine, to_key(key))
         return perform(driver, call, lambda: call.holder)
 
-    def watch(self, key: str | bytes) -> Generator[Holder | None, None, None]:
+    def watch(self, key: str | bytes) -> Generator[Holder | None]:
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
         It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
@@ -720,7 +720,7 @@ class Client(BaseClient):
         """
         return self._watch(to_key(key))
 
-    def _watch(self, key: bytes) -> Generator[Holder | None, None, None]:
+    def _watch(self, key: bytes) -> Generator[Holder | None]:
         token = None
         with self._until_closed():
             while True:

@@ -6,8 +6,8 @@ import functools
 import logging
 import math
 import threading
-from collections.abc import Callable, Collection, Sequence
-from typing import Any, Generic, NoReturn, Self, TypeVar
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Any, NoReturn, Self, TypeVar
 
 from ._base import RELEASE_WAIT, BaseClient, Detached
 from ._driver.driver import Driver
@@ -29,7 +29,6 @@ from ._unused import Unused
 from ._work import is_running, spans_of
 
 T = TypeVar("T")
-H = TypeVar("H", bound="BaseHold")
 
 
 class BaseHold(Guarded):
@@ -411,8 +410,8 @@ def _limit_commit(grant: Grant, until: float, machine: Machine, now: float) -> N
 
 def held_by_transaction(driver: Driver, key: bytes, share: int, wait_ms: int) -> BaseHold | None:
     """Returns the lock with which the caller's open transaction holds the key. The numbers are as on the wire."""
-    outer: BaseHold
-    for outer in noted_locks(driver, key):
+    noted: Iterable[BaseHold] = noted_locks(driver, key)
+    for outer in noted:
         if outer._in_transaction():
             break
     else:
@@ -426,7 +425,7 @@ def held_by_transaction(driver: Driver, key: bytes, share: int, wait_ms: int) ->
     return outer
 
 
-class BaseBlock(Guarded, Generic[H]):
+class BaseBlock[H: BaseHold](Guarded):
     """What the results of lock() have in common. One block at a time may use such a result."""
 
     _in_use: threading.Lock

@@ -132,7 +132,7 @@ class Server:
         with self._mutex:
             try:
                 self.process.stdin.write(command + b"\n")
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 raise RuntimeError("the test server has ended: start a new one") from None
             self._owed += 1
             return self._answer()

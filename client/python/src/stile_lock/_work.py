@@ -28,11 +28,11 @@ _AWAIT_DEFERRED = "write `await deferred.asFuture(asyncio.get_running_loop())` i
 _WAIT_FOR_DEFERRED = "lock in a thread, and wait there with threads.blockingCallFromThread(reactor, function)"
 
 
-def _generator() -> Generator[None, None, None]:
+def _generator() -> Generator[None]:
     yield
 
 
-async def _async_generator() -> AsyncGenerator[None, None]:
+async def _async_generator() -> AsyncGenerator[None]:
     yield
 
 

@@ -16,9 +16,7 @@ import traceback
 import weakref
 from collections.abc import Callable, Coroutine
 from types import FrameType
-from typing import Any, TypeVar, cast
-
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any, cast
 
 
 class Guard:
@@ -81,7 +79,7 @@ class _GuardedExit:
         return method
 
 
-def guarded(func: F) -> F:
+def guarded[F: Callable[..., Any]](func: F) -> F:
     return cast(F, _GuardedExit(func))
 
 

@@ -110,7 +110,7 @@ class LifelineSocket:
         try:
             while self._out:
                 del self._out[: self.sock.send(self._out)]
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             pass  # the next answer makes room
         except OSError as why:
             clear_tls_error(self._sockets.dialler.secure)
@@ -121,7 +121,7 @@ class LifelineSocket:
         while self._line.link is self and self._pid == os.getpid():
             try:
                 data = self.sock.recv(65536)
-            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
                 self.write(b"")
                 return
             except OSError as why:

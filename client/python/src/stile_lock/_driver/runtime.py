@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 # Leases run in real time. freezegun replaces time.monotonic in the globals of every module, but not inside a partial.
 monotonic: Callable[[], float] = functools.partial(
@@ -19,7 +19,6 @@ monotonic: Callable[[], float] = functools.partial(
 # The kernel's id of this thread, or 0 on a system for which Python has none, such as Cygwin.
 native_id: Callable[[], int] = getattr(threading, "get_native_id", lambda: 0)
 
-T = TypeVar("T")
 
 LONGEST_SLEEP = 3600.0
 
@@ -53,7 +52,7 @@ def may_poll() -> bool:
     return hasattr(select, "poll") and not patched_gevent() and not _eventlet_has_patched("thread")
 
 
-def call_blocking(function: Callable[[], T]) -> T:
+def call_blocking[T](function: Callable[[], T]) -> T:
     """Calls, from a helper, a function that may block. Under gevent a helper is a greenlet of the I/O thread."""
     gevent = patched_gevent()
     if not gevent:

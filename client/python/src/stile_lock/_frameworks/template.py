@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import annotationlib
 import inspect
 import logging
 import re
@@ -11,8 +12,6 @@ import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import FunctionType
 from typing import Any
-
-import annotationlib
 
 from .._driver.log import Log
 from .._keys import key_of
@@ -123,7 +122,7 @@ def warn_of_fields(keys: Iterable[str | bytes], func: Callable[..., object]) -> 
         if isinstance(key, str) and (names := re.findall(r"\{(\w+)[^{}]*\}", key)):
             try:
                 parameters = signature_of(func).parameters
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 return
             if any(name in parameters for name in names):
                 text = f"all calls lock the literal key {key!r}: use locked({key!r}) to fill in the arguments"

@@ -10,7 +10,7 @@ from .acquire import Acquire, AcquireHost
 from .call import Call
 from .grant import Grant
 
-Steps = Generator[Call, None, None]
+Steps = Generator[Call]
 
 
 class ScriptHost(AcquireHost, Protocol):
