@@ -486,8 +486,9 @@ def test_coroutines_are_refused_as_work(locks: stile.Client) -> None:
     "wrong", [{"key": bytearray(b"x")}, {"shared": 3}, {"share": True}, {"share": 2.5}, {"wait": "5"}, {"wait": True}]
 )
 def test_wrong_types_are_refused_in_the_caller(locks: stile.Client, wrong: dict[str, Any]) -> None:
+    arguments: dict[str, Any] = {"key": "door"} | wrong
     with pytest.raises(TypeError, match=next(iter(wrong))):
-        locks.acquire(**{"key": "door"} | wrong)
+        locks.acquire(**arguments)
     assert becomes_free(locks, "door")
 
 

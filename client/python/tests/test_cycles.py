@@ -92,7 +92,8 @@ def test_an_asynchronous_client_ends_after_a_failed_call(node: Server) -> None:
                 await call(locks, node, lock)
         return [weakref.ref(locks), weakref.ref(lock)]
 
-    for name, call in (CALLS | {"a loss": lost, "cancelled": cancelled}).items():
+    calls: dict[str, Callable[..., Any]] = {**CALLS, "a loss": lost, "cancelled": cancelled}
+    for name, call in calls.items():
         ends_by_itself(lambda: asyncio.run(use(name, call)))  # noqa: B023
 
 
