@@ -27,8 +27,8 @@ def start_thread(run: Callable[[], None], name: str) -> None:
         hub.start_periodic_monitoring_thread()  # does nothing unless the program has enabled the monitor
         gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run, native_id()))
     else:
-        context = contextvars.Context()  # in a free-threaded Python the thread would keep the caller's variables
-        threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True, context=context).start()
+        thread = threading.Thread(target=_run_as_own, args=(run, native_id()), name=name, daemon=True)
+        contextvars.Context().run(thread.start)  # in a free-threaded Python it would keep the caller's variables
 
 
 def start_helper(run: Callable[[], None]) -> None:
