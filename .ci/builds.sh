@@ -5,10 +5,9 @@
 old=$(.ci/released)
 
 # of_release NAME COMMAND… is cached, for what derives from the release. It runs again when
-# the function COMMAND changes. Maven would check the format of some releases, which fails on JDK 25.
+# the function COMMAND changes.
 of_release() {
-  MAVEN_OPTS="${MAVEN_OPTS-} -Dspotless.check.skip" \
-    cached "derived/${old##*/}-$1-$(digest <(declare -f "$2" build_{java,typescript}))" "${@:2}"
+  cached "derived/${old##*/}-$1-$(digest <(declare -f "$2" build_{java,typescript}))" "${@:2}"
 }
 
 # The next two functions build the client of the tree $1 in the current directory.

@@ -88,17 +88,14 @@ opening_typescript() (
   run_program_and_test client/typescript/README.md ' pass [1-9]'
 )
 
-# The plugins that Maven 3.8 would choose know neither Java 17 nor JUnit 5.
 readme_pom() {
   local dependencies
   dependencies=$(block client/java/README.md 1)
-  plugin() { grep -A1 "<artifactId>maven-$1-plugin" "$root/client/java/pom.xml" | head -n 2; }
   cat <<END
 <project>
   <modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>app</artifactId><version>1</version>
-  <properties>$(grep -E '<(maven.compiler.release|compiler.version|project.build.sourceEncoding)>' "$root/client/java/pom.xml")</properties>
+  <properties>$(grep -E '<(maven.compiler.release|project.build.sourceEncoding)>' "$root/client/java/pom.xml")</properties>
   <dependencies>$dependencies</dependencies>
-  <build><plugins><plugin>$(plugin compiler)</plugin><plugin>$(plugin surefire)</plugin></plugins></build>
 </project>
 END
 }

@@ -78,6 +78,7 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
+      - run: .ci/maven >>"$GITHUB_PATH"
       - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
         with:
           toolchain: "1.100.1"
@@ -104,8 +105,7 @@ jobs:
           python-version: "3.15"
       - run: make test-deps
       - run: make python-versions
-  # The target gets its JDKs from conda-forge.
-  java-versions:
+  java-kotlin:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -115,7 +115,12 @@ jobs:
         with:
           go-version: "1.27"
           cache-dependency-path: "**/go.sum"
-      - run: make java-versions
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          java-version: "25"
+      - run: .ci/maven >>"$GITHUB_PATH"
+      - run: make java-kotlin
   node-versions:
     runs-on: ubuntu-24.04
     steps:
@@ -194,4 +199,5 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
+      - run: .ci/maven >>"$GITHUB_PATH"
       - run: make test-kind

@@ -73,7 +73,7 @@ func npmServer(r release, fields manifest, further []file) (file, error) {
 		files = append(files, file{script.Name(), text, bytes.HasPrefix(text, []byte("#!"))})
 	}
 	own := manifest{
-		"main": "index.cjs", "types": "index.d.cts", "engines": manifest{"node": ">=18"},
+		"main": "index.cjs", "types": "index.d.cts", "engines": manifest{"node": ">=26"},
 		"bin": manifest{"stile-server": "stiled.cjs", "stiled": "stiled.cjs", "stile": "stile.cjs"},
 	}
 	maps.Copy(own, fields)

@@ -19,7 +19,7 @@ Project-URL: Source, %s
 License-Expression: MIT
 License-File: LICENSE
 License-File: THIRD_PARTY_LICENSES
-Requires-Python: >=3.9
+Requires-Python: >=3.15
 Description-Content-Type: text/markdown
 
 %s`
