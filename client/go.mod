@@ -4,5 +4,5 @@ go 1.27.0
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 )

@@ -10,7 +10,7 @@ require (
 	github.com/google/go-cmp v0.7.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/zeebo/xxh3 v1.2.1
 	go.etcd.io/raft/v3 v3.7.0
 	go.yaml.in/yaml/v3 v3.0.6

@@ -16,7 +16,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/valkey-io/valkey-go v1.0.81
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.28.0

@@ -39,7 +39,7 @@ require (
 	github.com/prometheus/common v0.74.0 // indirect
 	github.com/prometheus/procfs v0.23.0 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5 // indirect
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72 // indirect
 	github.com/zeebo/xxh3 v1.2.1 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.2 // indirect

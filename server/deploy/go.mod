@@ -10,7 +10,7 @@ require (
 	github.com/moby/buildkit v0.35.2
 	github.com/sassoftware/go-rpmutils v0.5.0
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/stile-lock/stile/server v1.0.0
 	github.com/stile-lock/stile/tools v1.0.0
 	go.yaml.in/yaml/v3 v3.0.6

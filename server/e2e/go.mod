@@ -5,7 +5,7 @@ go 1.27.0
 
 require (
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/stile-lock/stile/server v1.0.0
 	golang.org/x/sys v0.51.0
 )

@@ -7,7 +7,7 @@ require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b
 	github.com/stile-lock/stile/conformance v1.0.0
-	github.com/stile-lock/stile/protocol v0.0.0-20270105104108-cdcd797f34f5
+	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/stile-lock/stile/tools v1.0.0
 	golang.org/x/net v0.65.0
 	golang.org/x/sys v0.51.0
@@ -23,5 +23,4 @@ require (
 	github.com/hashicorp/go-memdb v1.3.5 // indirect
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/spf13/pflag v1.0.10 // indirect
-	go.yaml.in/yaml/v3 v3.0.6 // indirect
 )
