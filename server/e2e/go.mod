@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.51.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20270106064138-5dea2831a62b // indirect
+require github.com/stile-lock/stile/client v0.0.0-20270108094004-bab00dc73319 // indirect
