@@ -78,7 +78,6 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
-      - run: .ci/maven >>"$GITHUB_PATH"
       - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
         with:
           toolchain: "1.100.1"
@@ -119,7 +118,6 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
-      - run: .ci/maven >>"$GITHUB_PATH"
       - run: make java-kotlin
   node-versions:
     runs-on: ubuntu-24.04
@@ -199,5 +197,4 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
-      - run: .ci/maven >>"$GITHUB_PATH"
       - run: make test-kind

@@ -34,7 +34,6 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
-      - run: .ci/maven >>"$GITHUB_PATH"
       - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
         with:
           toolchain: "1.100.1"
@@ -187,7 +186,6 @@ jobs:
         with:
           distribution: temurin
           java-version: "25"
-      - run: .ci/maven >>"$GITHUB_PATH"
       - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with:
           name: packages
