@@ -80,13 +80,24 @@ const releaseFD = 3
 // pipeWith returns a pipe that yields data. The writer ends when the reader has all data, or is closed.
 func pipeWith(data []byte) (*os.File, error) {
 	r, w, err := os.Pipe()
-	if err == nil {
-		go func() {
-			_, _ = w.Write(data) // fails only if the guard has died
-			_ = w.Close()
-		}()
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	written := writeWhatFits(w, data) // the goroutine may not have its turn before Run is killed
+	go func() {
+		_, _ = w.Write(data[written:]) // fails only if the guard has died
+		_ = w.Close()
+	}()
+	return r, nil
+}
+
+// writeWhatFits does not wait, because the ends of os.Pipe don't block. It returns the number of bytes written.
+func writeWhatFits(pipe *os.File, data []byte) (written int) {
+	raw, err := pipe.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { written, _ = syscall.Write(int(fd), data) })
+	}
+	return max(written, 0)
 }
 
 // leaseEnds sends the schedule to the guard, and reports whether that succeeded.
