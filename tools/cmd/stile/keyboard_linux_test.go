@@ -13,9 +13,9 @@ import (
 )
 
 // notingJob notes each signal, and exits with 0 a moment after the first one.
-const notingJob = `for s in HUP INT QUIT TERM; do trap "echo $s >>$0.signals; left=10" $s; done
+const notingJob = `left=1000; for s in HUP INT QUIT TERM; do trap "echo $s >>$0.signals; left=10" $s; done
 echo $PPID >$0.parent; echo $$ >$0.pid
-left=1000; while [ $((left -= 1)) -gt 0 ]; do sleep 0.03 & wait; done 2>/dev/null
+while [ $((left -= 1)) -gt 0 ]; do sleep 0.03 & wait; done 2>/dev/null
 `
 
 // atOnce runs subtests that mostly wait, more of them than go test would allow.
