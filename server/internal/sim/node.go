@@ -446,6 +446,8 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
 	p.s.checkProgress(p)
 	switch text {
+	case "changes don't commit: leaving the role to the other nodes":
+		p.asideUntil = p.s.now + attrs[0].Value.Duration()
 	case "another node is active too: merging its lock table", "a standby may have locks that this node lacks: merging its lock table":
 		p.merges, p.mergeBegan, p.hasMerged = true, p.s.now, true
 		p.s.noteMerge()

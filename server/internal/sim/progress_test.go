@@ -40,6 +40,31 @@ func TestLeaderWithoutDataResigns(t *testing.T) {
 	}
 }
 
+// Only the node that has resigned has the last change, so no other node can be elected. It waits for its own failure
+// timeout, and then takes the role again, although its time aside is not over.
+func TestResignedNodeIsBetterThanNone(t *testing.T) {
+	w := newWorld(t, 1, 2, majority)
+	first := w.nodes[0]
+	first.failureTimeout = 3 * failureTimeout
+	w.startAll()
+	w.calm()
+	w.lossy[w.way(0, 1)] = forever
+	first.ask(request{op: protocol.OpAcquire, key: largeKey, lease: time.Minute})
+	w.until("node 0 resigns", func() bool { return !first.proc.active() })
+	w.checkService()
+	clear(w.lossy)
+
+	began := w.now
+	for w.serving() == nil {
+		w.run(monitorEvery)
+		w.checkService()
+	}
+	took := w.now - began
+	if w.serving() != first || took < first.failureTimeout || took > first.failureTimeout+3*heartbeat {
+		t.Errorf("node %d is active after %v", w.serving().id, took)
+	}
+}
+
 // One standby gets no changes. Both ends say so, and the active node serves on.
 func TestStandbyWithoutData(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)

@@ -39,7 +39,7 @@ func (s *Sim) checkService() {
 	}
 	var backoff Time // of any node, because the one that has waited may hand off its role right after the merge
 	for _, n := range s.alive() {
-		backoff = max(backoff, n.proc.mergeBackoff())
+		backoff = max(backoff, n.proc.mergeBackoff(), n.proc.longerTurn(since))
 	}
 	if s.now-since > wellFor+backoff {
 		s.fail("all nodes have been well and linked since %v, and %s", v.wellSince, lacks)
@@ -108,4 +108,13 @@ func (p *process) mergeBackoff() Time {
 		return 0
 	}
 	return contract.Doubled(failureTimeout, p.failedMerges-1)
+}
+
+// longerTurn is how much later than usual the process becomes a candidate, if it stood aside at that time. It waits for
+// its own failure timeout (quorum.md 1), and wellFor includes only the usual failure timeout.
+func (p *process) longerTurn(at Time) Time {
+	if at >= p.asideUntil {
+		return 0
+	}
+	return p.n.failureTimeout - failureTimeout
 }

@@ -54,6 +54,8 @@ type table struct {
 	merges       bool // it fetches a table
 	mergeBegan   Time
 	failedMerges int
+
+	asideUntil Time // it leaves the role to the others, because its changes did not commit
 }
 
 type shard struct {
