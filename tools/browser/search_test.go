@@ -70,6 +70,13 @@ func (b busy) matchesAreCounted(t *testing.T) {
 	p.lacks("#keys-note", "more")
 }
 
+func (b busy) laterPageTellsOfMore(t *testing.T) {
+	p := b.look(t, b.Node(1).Admin, "?order=key&prefix=stock/0")
+	p.shows("#keys-note", ": 50 matches shown, there are more")
+	p.do(click("#next"))
+	p.shows("#keys-note", ": 50 further matches shown, there are more")
+}
+
 func (b busy) failedSearchSaysSo(t *testing.T) {
 	var works atomic.Bool
 	broken := behind(t, b.Node(1).Admin, func(_ http.ResponseWriter, r *http.Request) bool {

@@ -120,8 +120,9 @@ function amountOf({ sightings, more, scan }, overview) {
 	const held = sightings.filter((sighting) => sighting.held).length;
 	if (held === 0) return "";
 	if (!search.prefix) return `: ${number(held)} of ${number(Math.max(overview.held, held))}`;
-	if (pager.start) return `: ${count(held, "further match", "further matches")}`;
+	const further = pager.start ? "further " : "";
+	const matches = count(held, `${further}match`, `${further}matches`);
 	// A scan misses the keys that were granted since.
 	const mayLackKeys = more || scan.scan_time || scan.scan_pending;
-	return `: ${count(held, "match", "matches")}${mayLackKeys ? " shown" : ""}${more ? ", there are more" : ""}`;
+	return `: ${matches}${mayLackKeys ? " shown" : ""}${more ? ", there are more" : ""}`;
 }
