@@ -38,6 +38,7 @@ func TestABusyCluster(t *testing.T) {
 	t.Run("the named key needs no scan", b.namedKeyNeedsNoScan)
 	t.Run("matches are counted", b.matchesAreCounted)
 	t.Run("a later page tells of more", b.laterPageTellsOfMore)
+	t.Run("a search is as live as the header", b.searchIsAsLiveAsTheHeader)
 	t.Run("a failed search says so", b.failedSearchSaysSo)
 	t.Run("the next page begins at its top", b.nextPageBeginsAtItsTop)
 	t.Run("the address keeps node and search", b.addressKeepsNodeAndSearch)

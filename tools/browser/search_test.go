@@ -8,6 +8,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 const firstKey = "#list > li:first-child summary"
@@ -75,6 +77,27 @@ func (b busy) laterPageTellsOfMore(t *testing.T) {
 	p.shows("#keys-note", ": 50 matches shown, there are more")
 	p.do(click("#next"))
 	p.shows("#keys-note", ": 50 further matches shown, there are more")
+}
+
+// The header tells the age of the overview, so the matches must be requested as often as the overview.
+func (b busy) searchIsAsLiveAsTheHeader(t *testing.T) {
+	var overviews atomic.Int32 // since the last search
+	var keepsUp atomic.Bool
+	var hasSearched atomic.Bool
+	counting := behind(t, b.Node(1).Admin, func(_ http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Path == "/overview":
+			overviews.Add(1)
+		case r.URL.Path == "/keys" && r.URL.Query().Has("prefix"):
+			between := overviews.Swap(0)
+			isRepeat := hasSearched.Swap(true)
+			keepsUp.CompareAndSwap(false, isRepeat && between == 1)
+		}
+		return true
+	})
+	b.look(t, counting, "?order=key&prefix=stock/001")
+	_, err := rig.Until(patience, "two overviews in a row lead to a search", func() (bool, error) { return keepsUp.Load(), nil })
+	ok(t, err)
 }
 
 func (b busy) failedSearchSaysSo(t *testing.T) {

@@ -9,7 +9,6 @@ import { Poll } from "./poll.js";
 import { prefixParameter, prefixProblem, search } from "./search.js";
 
 const mostEnded = 20;
-const refreshEvery = 2_000;
 
 const list = endedList($("ended"), { withKeys: true });
 /** @type {Poll<History>} */
@@ -19,7 +18,7 @@ export function drawHistory() {
 	if (!feed.overview) return;
 	const parameters = { limit: mostEnded, ...prefixParameter(search) };
 	if (prefixProblem()) poll.reset();
-	else poll.update(JSON.stringify(parameters), refreshEvery, (signal) => ask("history", parameters, signal));
+	else poll.update(JSON.stringify(parameters), (signal) => ask("history", parameters, signal));
 	const past = poll.problem ? undefined : poll.answer;
 	list.show(past?.grants ?? []);
 	const such = search.prefix ? " with this prefix" : "";

@@ -11,7 +11,6 @@ import { Poll } from "./poll.js";
 import { Summary } from "./summary.js";
 import { idOf, keyNodes } from "./text.js";
 
-const refreshEvery = 500;
 const mostWaiters = 200;
 
 export class KeyRow {
@@ -43,7 +42,7 @@ export class KeyRow {
 	/** @param {Sighting} listed */
 	update(listed) {
 		this.sighting = listed;
-		if (this.isUnfolded()) this.#poll.update(idOf(listed.key), refreshEvery, (signal) => load(listed.key, signal));
+		if (this.isUnfolded()) this.#poll.update(idOf(listed.key), (signal) => load(listed.key, signal));
 		else this.#poll.reset();
 		this.#draw();
 	}

@@ -13,9 +13,6 @@ import { Poll } from "./poll.js";
 import { prefixProblem, search } from "./search.js";
 import { idOf } from "./text.js";
 
-const refreshEvery = 2_000;
-const refreshDuringScan = 500;
-
 /** @type {List<Sighting, KeyRow>} */
 const list = new List(
 	$("list"),
@@ -60,8 +57,7 @@ function find(question, overview) {
 		poll.reset();
 		return isInOverview ? topKeys(overview, search.order) : undefined;
 	}
-	const pause = poll.answer?.scan.scan_pending ? refreshDuringScan : refreshEvery;
-	poll.update(question, pause, (signal) => findKeys({ ...search }, pager.start, signal));
+	poll.update(question, (signal) => findKeys({ ...search }, pager.start, signal));
 	return poll.answer;
 }
 

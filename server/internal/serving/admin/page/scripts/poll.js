@@ -1,6 +1,8 @@
 import { problemOf } from "./api.js";
 import { feed } from "./feed.js";
 
+// The page draws each overview, so a shorter pause than the feed's keeps an answer as new as the header says.
+const shortestPause = 500;
 // A slow node is asked less often: the pause is so many times the duration of the last request.
 const slowdown = 10;
 const longestPause = 10_000;
@@ -32,10 +34,9 @@ export class Poll {
 	/**
 	 * Starts a request if the question is new, or if its answer is due.
 	 * @param {string} question
-	 * @param {number} shortestPause
 	 * @param {(signal: AbortSignal) => Promise<Answer>} load
 	 */
-	update(question, shortestPause, load) {
+	update(question, load) {
 		const isNew = question !== this.#question;
 		if (isNew) this.reset();
 		// After a failover, the running request may wait for a node that hangs.
