@@ -324,6 +324,26 @@ func TestStandbyLearnsOfItsExclusionFromAnother(t *testing.T) {
 	w.servesAfter(peerWait-failureTimeout, peerWait+failureTimeout)
 }
 
+// The third node still passes on the word that the loser of a merge gave while it was active. The loser is in sync with
+// the winner now, and stays sure.
+func TestLoserOfAMergeTakesOverAtOnce(t *testing.T) {
+	for after := moment; after < failureTimeout; after += heartbeat {
+		w := startCluster(t, 1, 3, inSync)
+		winner, loser := w.nodes[0], w.nodes[1]
+		w.splitFromAll(0)
+		w.until("two nodes are active", loser.proc.active)
+		w.run(failureTimeout)
+		w.heal(0, 1)
+		w.until("the loser is in sync", func() bool { return !loser.proc.active() && len(winner.status().InSync) == 1 })
+		winner.hold("key")
+		w.run(after)
+		winner.kill()
+		w.servesAfter(0, failureTimeout+heartbeat)
+		w.run(failureTimeout)
+		w.wantHeld("key")
+	}
+}
+
 func TestRestartBesideADeadPeer(t *testing.T) {
 	soon := failureTimeout + heartbeat
 	cases := map[string]struct {

@@ -48,9 +48,10 @@ func (m *Member) standing() Standing {
 	return s
 }
 
-// word is what the active node says of its standbys.
+// word is what the active node says of its standbys. It says nothing of itself, because a standby may pass the word back
+// when this node is a standby too.
 func (m *Member) word() Word {
-	w := Word{Term: m.term.epoch, Out: ^m.inSync}
+	w := Word{Term: m.term.epoch, Out: ^(m.inSync | bit(m.cfg.Self))}
 	for _, p := range m.peers {
 		switch {
 		case m.inSync&bit(p.id) == 0:
