@@ -1,7 +1,7 @@
 import { problemOf } from "./api.js";
 import { feed } from "./feed.js";
 
-// The page draws each overview, so a shorter pause than the feed's keeps an answer as new as the header says.
+// The header tells the age of the overview. This pause is shorter than the feed's, so each overview starts a request.
 const shortestPause = 500;
 // A slow node is asked less often: the pause is so many times the duration of the last request.
 const slowdown = 10;
