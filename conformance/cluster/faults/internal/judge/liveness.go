@@ -141,11 +141,18 @@ func (c *checker) checkRepeatedStandstills(quiet Span) {
 }
 
 // SlowStandbyInSync is why each answer in sync mode may be late by up to the sync timeout (docs/internals/edge-cases.md).
-const SlowStandbyInSync Cause = "a standby in sync had a slow link"
+const SlowStandbyInSync Cause = "a standby in sync was slow"
 
 func (c *checker) waitsForSlowStandby(s Span) bool {
 	short := s.length() < syncTimeout+shortestStandstill
-	return c.Mode == Sync && short && c.happened(SlowLink, s.From, s.To) && !c.happened(Merge, s.From, s.To)
+	isSlow := c.happened(SlowLink, s.From, s.To) || c.onlyStandbyStalls(s)
+	return c.Mode == Sync && short && isSlow && !c.happened(Merge, s.From, s.To)
+}
+
+// onlyStandbyStalls tells a pause of the standby from one of the active node, which leads to a takeover. Without
+// another standby, the active node waits for that standby after each return (docs/internals/sync-mode.md 2).
+func (c *checker) onlyStandbyStalls(s Span) bool {
+	return c.Nodes == 2 && c.happened(Pause, s.From, s.To) && !c.happened(RoleChange, s.From, s.To)
 }
 
 // checkTakeovers finds a node that never learns that its own link is at fault. Each of its takeovers is a split brain.

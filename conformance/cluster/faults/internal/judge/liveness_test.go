@@ -6,6 +6,8 @@ func waits(from, to float64) func(story) {
 	return func(s story) { s.AddWait(Span{at(from), at(to)}) }
 }
 
+func twoNodes(s story) { s.Nodes = 2 }
+
 // waitsOften lets a client wait in every 1.5 s, from second 50 on.
 func waitsOften(times int, seconds float64) func(story) {
 	return func(s story) {
@@ -66,6 +68,10 @@ func TestLiveness(t *testing.T) {
 		{"standstills outlast the sync timeout", Sync, with(quiet, throughout(SlowLink), waitsOften(9, 1.4)), ManyStandstills},
 		{"many merges over a slow link", Sync, with(quiet, throughout(SlowLink|Merge), waitsOften(9, 1)), ManyStandstills},
 		{"many standstills in sync mode on good links", Sync, with(quiet, waitsOften(9, 1)), ManyStandstills},
+		{"the only standby stalls", Sync, with(twoNodes, quiet, throughout(Pause), waitsOften(9, 1)), ""},
+		{"the only standby stalls in async mode", Async, with(twoNodes, quiet, throughout(Pause), waitsOften(9, 1)), ManyStandstills},
+		{"one of two standbys stalls", Sync, with(quiet, throughout(Pause), waitsOften(9, 1)), ManyStandstills},
+		{"the active node of two stalls", Sync, with(twoNodes, quiet, throughout(Pause|RoleChange), waitsOften(9, 1)), ManyStandstills},
 		{"many slow calls", Quorum, with(quiet, waitsOften(20, 0.2)), ""},
 		{"many short standstills under load", Quorum, with(healthy, waitsOften(20, 0.5)), ""},
 		{"stalls explain some short standstills", Quorum, with(quiet, during(Stall, 50, 53), waitsOften(7, 0.5)), ""},
