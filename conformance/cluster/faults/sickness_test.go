@@ -35,6 +35,11 @@ func (r *run) shortStalls() {
 // stallingPreferred costs an outage for each stall that finds the preferred node active.
 func (r *run) stallingPreferred() {
 	const stalls = 8
+	if r.plan.Nodes == 2 {
+		// A lone standby that remembers needless takeovers of an earlier round would sit each stall out.
+		r.stop(secondNode)
+		r.start(secondNode)
+	}
 	r.makeActive(preferred)
 	r.quietly(func() {
 		began := time.Now()
