@@ -5,6 +5,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"slices"
@@ -25,6 +26,7 @@ func main() {
 	faults := flag.String("faults", "", "only these kinds of faults, comma-separated, or none; known: "+strings.Join(sim.FaultKinds(), ", "))
 	partitions := flag.Bool("partitions", false, "nothing fails but links, for long: then no lock may be lost")
 	keepOn := flag.Bool("k", false, "go on after a failure, and print only its last line")
+	hashes := flag.Bool("hashes", false, "print a hash of all that happens in each run, to compare two commits")
 	flag.Parse()
 	if *nodes < 0 || *nodes == 1 && *mode != "quorum" && *mode != "sync" || *nodes > 5 || !slices.Contains([]string{"", "async", "sync", "priority", "quorum"}, *mode) || flag.NArg() > 0 {
 		flag.Usage()
@@ -43,7 +45,24 @@ func main() {
 		}
 		return
 	}
+	if *hashes {
+		os.Exit(printHashes(o, *runs))
+	}
 	os.Exit(many(o, *runs, *keepOn))
+}
+
+// printHashes prints a line for each seed, in order. A change that only moves code must leave these lines as they are.
+func printHashes(o sim.Options, runs int) (status int) {
+	o.Log = io.Discard // the hash is that of the log
+	for range runs {
+		r := sim.Run(o)
+		fmt.Printf("%016x %v\n", r.Hash, r)
+		if r.Failure != "" {
+			status = 1
+		}
+		o.Seed++
+	}
+	return status
 }
 
 // many runs a range of seeds on all processors.
