@@ -5,11 +5,10 @@
 //   - member.go: what the owner of a member calls
 //   - environment.go: what a member calls
 //   - mode.go, status.go: what a member decides, and what operators see of it
+//   - durability.go: the mode that the settings choose
 //   - rounds.go: the bound of a member's loops
 //   - backoff.go: how long to wait after repeated failures
 //   - peers.go: the list of peers (priority-failover.md 11)
-//
-// Other modules have these names from package cluster.
 package contract
 
 import (
