@@ -1,62 +1,60 @@
 package cluster
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
 
-// The latest release stores no table without a quorum, and leaves the table of this commit as it is. These tests upgrade
-// again after such a rollback.
+// In sync mode, each release opens the table that the other release has stored. The latest release would remove a
+// table whose file lock lacks the mark.
 
-func TestUpgradeIgnoresTheTableFromBeforeARollbackAlone(t *testing.T) {
+func TestUpgradeAndRollbackKeepTheTableOfASingleNode(t *testing.T) {
 	t.Parallel()
-	upgraded := withoutPeers(t, stiled)
-	upgraded.start(1)
-	upgraded.active(1)
-	upgraded.hold(1, 3, time.Hour)
-	upgraded.stop(1)
-
-	old := withoutPeers(t, released(t, "stiled"), "--state-dir", upgraded.Node(1).StateDir())
-	old.start(1)
-	old.active(1)
-	old.released(1, old.hold(1, 3, time.Hour))
-	old.stop(1)
-
-	upgraded.start(1)
-	upgraded.active(1)
-	held := upgraded.hold(1, 3, time.Hour)
-	upgraded.Node(1).Kill()
-	upgraded.start(1)
-	upgraded.active(1)
-	upgraded.released(1, held)
+	c := withoutPeers(t, stiled)
+	stateDir := c.Node(1).StateDir()
+	c.start(1)
+	c.active(1)
+	for _, program := range []string{released(t, "stiled"), stiled} {
+		held := c.hold(1, 3, time.Hour)
+		c.stop(1)
+		c = withoutPeers(t, program, "--state-dir", stateDir)
+		c.start(1)
+		c.active(1)
+		c.released(1, held)
+	}
 }
 
-func TestUpgradeIgnoresTheTablesFromBeforeARollback(t *testing.T) {
+func TestUpgradeAndRollbackOfAllNodesAtOnceKeepTheTable(t *testing.T) {
 	t.Parallel()
-	for name, upgrade := range map[string]func(c *cluster){
-		"node by node": func(c *cluster) {
-			for _, n := range c.Nodes() {
-				c.replace(n.ID, stiled)
-			}
-		},
-		"all at once": func(c *cluster) { c.restartAll(stiled) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := releasedCluster(t, unnamedMode)
-			old := c.Node(1).Binary
-			c.restartAll(stiled)
-			held := c.hold(1, 10, time.Hour)
-			for _, n := range c.Nodes() {
-				c.replace(n.ID, old)
-			}
-			c.released(1, held)
-			upgrade(c)
-			held = c.hold(1, 10, time.Hour)
-			c.restartAll(stiled)
-			c.released(1, held)
-		})
+	c := releasedCluster(t, "sync")
+	old := c.Node(1).Binary
+	c.restartAll(stiled)
+	for _, program := range []string{old, stiled} {
+		held := c.hold(1, 10, time.Hour)
+		c.restartAll(program)
+		c.released(1, held)
 	}
+}
+
+// A release that stored no table has cut the mark off the file lock, and has changed the locks without the table.
+func TestUpgradeIgnoresATableWithoutTheMark(t *testing.T) {
+	t.Parallel()
+	c := withoutPeers(t, stiled)
+	c.start(1)
+	c.active(1)
+	c.hold(1, 3, time.Hour)
+	c.stop(1)
+	ok(t, os.WriteFile(filepath.Join(c.Node(1).StateDir(), "lock"), []byte("4711\n"), 0o600))
+
+	c.start(1)
+	c.active(1)
+	held := c.hold(1, 3, time.Hour) // the same keys, which must be free
+	c.Node(1).Kill()
+	c.start(1)
+	c.active(1)
+	c.released(1, held)
 }
 
 // restartAll kills the nodes that run, and starts all nodes with a program.

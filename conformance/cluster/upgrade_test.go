@@ -105,9 +105,6 @@ func (c *cluster) atVersion(want int) {
 
 var allModes = []string{"async", "sync", "quorum"}
 
-// unnamedMode is that of nodes without --replication: async in the release 9e581772, and sync since.
-const unnamedMode = "default"
-
 // releasedCluster returns three nodes of the latest release, with a cluster secret and an admin secret, and starts none.
 // It has a long failure timeout: a failover in async mode may lose a lock, and a busy machine must not cause one.
 func releasedCluster(t *testing.T, mode string) *cluster {
@@ -116,11 +113,8 @@ func releasedCluster(t *testing.T, mode string) *cluster {
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-cluster\n"), 0o600))
 	admin := filepath.Join(t.TempDir(), "admin")
 	ok(t, os.WriteFile(admin, []byte(adminSecret), 0o600))
-	flags := []string{"--cluster-secret-file=" + secret, "--admin-secret-file=" + admin, "--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms"}
-	if mode != unnamedMode {
-		flags = append(flags, "--replication="+mode)
-	}
-	c := newCluster(t, 3, false, flags...)
+	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--admin-secret-file="+admin,
+		"--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
 	program := released(t, "stiled")
 	for _, n := range c.Nodes() {
 		n.Binary = program
@@ -163,7 +157,7 @@ func (c *cluster) tableHas(entries map[string]string) {
 // call fails, no lock is lost, and the queue keeps its order.
 func TestUpgradeRolling(t *testing.T) {
 	t.Parallel()
-	for _, mode := range append(allModes, unnamedMode) {
+	for _, mode := range allModes {
 		for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
 			t.Run(fmt.Sprint(mode, order), func(t *testing.T) {
 				t.Parallel()
@@ -213,25 +207,25 @@ func upgradeRolling(t *testing.T, mode string, order [3]int) {
 	wantMarks(t, func() *rig.Conn { return c.dial(1) }, broken)
 }
 
-// startWithoutThirdNode runs the nodes 1 and 2 of the latest release. They stay at version 1 while node 3 is missing.
+// startWithoutThirdNode runs the nodes 1 and 2 of the latest release.
 func startWithoutThirdNode(t *testing.T, mode string) *cluster {
 	t.Helper()
 	c := releasedCluster(t, mode)
 	c.start(1)
 	c.start(2)
 	if mode == "quorum" {
-		// Only all nodes together found a quorum. The setting keeps the version from rising meanwhile.
-		c.start(3, "--max-cluster-version=1")
+		// Only all nodes together found a quorum.
+		c.start(3)
 		c.settled(1)
 		c.Node(3).Kill()
 	}
 	c.settled(1)
-	c.awaitVersion(1)
+	c.awaitVersion(releasedVersion)
 	return c
 }
 
-// While a node is missing, the other two are upgraded and rolled back. The version rises when an upgraded node
-// becomes active, and the release can follow. No lock is lost, and the missing node can still join.
+// While a node is missing, the other two are upgraded and rolled back. No lock is lost, and the missing node
+// can still join.
 func TestUpgradeWhileANodeIsMissing(t *testing.T) {
 	t.Parallel()
 	for _, mode := range allModes {
@@ -258,109 +252,4 @@ func TestUpgradeWhileANodeIsMissing(t *testing.T) {
 			})
 		}
 	}
-}
-
-// pinnedTooLow holds a node of the latest release at a version that this commit does not speak.
-const pinnedTooLow = "--max-cluster-version=3"
-
-// If the upgraded nodes got ready through each other, the pinned node would be left alone with a table, and would
-// become a second active node. So the first upgraded node ends, says what to do, and leaves the way back open.
-func TestUpgradeBesideAPinnedNode(t *testing.T) {
-	t.Parallel()
-	for _, mode := range allModes {
-		for _, upgraded := range []int{1, 2} {
-			t.Run(fmt.Sprint(mode, "/", upgraded), func(t *testing.T) {
-				t.Parallel()
-				upgradeBesideAPinnedNode(t, mode, upgraded)
-			})
-		}
-	}
-}
-
-func upgradeBesideAPinnedNode(t *testing.T, mode string, upgraded int) {
-	c := releasedCluster(t, mode)
-	c.start(1)
-	c.start(2)
-	c.start(3, pinnedTooLow)
-	c.settled(1)
-	c.awaitVersion(3)
-	held := c.hold(1, 10, time.Hour)
-	c.settled(1)
-
-	c.stop(upgraded)
-	status, said, err := rig.Run(rig.Patience, stiled, c.Node(upgraded).Args()...)
-	hasServed := strings.Contains(said, "this node is active")
-	if status != 1 || !strings.Contains(said, "remove its --max-cluster-version") || hasServed {
-		t.Fatalf("the upgraded node ends with status %d, %v:\n%s", status, err, said)
-	}
-	// The upgraded node has not raised the version of the active node, so the pinned node still follows that node.
-	active := 3 - upgraded
-	c.settled(active)
-	c.awaitVersion(3)
-	c.stillHeld(active, held)
-	if c.Node(3).Said("this node is active") {
-		t.Error("the pinned node has become active")
-	}
-
-	// The upgraded node has not marked its directory, so the release can take its place again.
-	c.start(upgraded)
-	c.settled(1)
-	c.awaitVersion(3)
-	c.stop(upgraded)
-
-	c.stop(3)
-	status, said, err = rig.Run(rig.Patience, stiled, c.Node(3).Args(pinnedTooLow)...)
-	if status != 2 || !strings.Contains(said, "remove that setting") {
-		t.Fatalf("upgraded with its setting, the pinned node ends with status %d, %v:\n%s", status, err, said)
-	}
-	c.start(3)
-	c.Node(upgraded).Binary = stiled
-	c.start(upgraded)
-	c.settled(1)
-	c.atVersion(releasedVersion)
-	c.released(1, held)
-}
-
-// A pinned node that was missing gets the table from the active node of the release. The upgraded standby ends then,
-// or both standbys would take over at the next failover.
-func TestUpgradeBesideALatePinnedNode(t *testing.T) {
-	t.Parallel()
-	for _, mode := range []string{"async", "sync"} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			c := startWithoutThirdNode(t, mode)
-			held := c.hold(1, 10, time.Hour)
-			c.replace(2, stiled)
-			c.start(3, pinnedTooLow)
-			standby := c.Node(2)
-			until(t, "the upgraded node has ended", func() bool { return !standby.Running() })
-			if !strings.Contains(standby.Tail(3), "remove its --max-cluster-version") {
-				t.Error("the upgraded node does not say what to do")
-			}
-			c.settled(1)
-			c.stillHeld(1, held)
-		})
-	}
-}
-
-// A pinned node that starts beside an active node of this commit stays out, and does not end that node.
-func TestUpgradeKeepsAPinnedNodeOut(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 2, false, longTimeout)
-	pinned := c.Node(2)
-	pinned.Binary = released(t, "stiled")
-	c.start(1)
-	c.active(1)
-	held := c.hold(1, 10, time.Hour)
-	c.start(2, pinnedTooLow)
-	for _, id := range []int{1, 2} {
-		until(t, fmt.Sprintf("node %d says why there is no cluster", id), func() bool {
-			return strings.Contains(c.status(id).Cluster.Peers[0].Problem, "remove its --max-cluster-version")
-		})
-	}
-	time.Sleep(time.Second) // beyond the startup timeout
-	if s := c.status(2); s.Ready || pinned.Said("this node is active") {
-		t.Errorf("the pinned node serves: %+v", s)
-	}
-	c.stillHeld(1, held)
 }

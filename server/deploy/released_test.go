@@ -26,8 +26,8 @@ func released(t *testing.T, name string) string {
 	return string(text)
 }
 
-// The files that the latest release has shipped are valid settings of today's node, with the changelog's
-// step that adds plaintext. The Secret lacks the optional key read.
+// The files that the latest release has shipped are valid settings of today's node. The user of the
+// manifests has chosen plaintext, and the Secret lacks the optional key read.
 func TestReleasedDeployments(t *testing.T) {
 	dir := secrets(t)
 	if err := os.Remove(filepath.Join(dir, "read")); err != nil {
@@ -49,7 +49,7 @@ func TestReleasedDeployments(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(released(t, "docker/compose.yaml")), &compose); err != nil {
 			t.Fatal(err)
 		}
-		env := map[string]string{"STILE_PLAINTEXT": "true", "STILE_STATE_DIR": "/var/lib/stile"} // the second is the image's
+		env := map[string]string{"STILE_STATE_DIR": "/var/lib/stile"} // from the image
 		for name, value := range compose.Services["stile2"].Environment {
 			// Compose replaces a variable that is not set with its default.
 			text, err := template.Substitute(fmt.Sprint(value), func(string) (string, bool) { return "", false })

@@ -158,13 +158,12 @@ func TestWithoutQuorum(t *testing.T) {
 
 func TestUpgradeOfChart(t *testing.T) {
 	n := newNamespace(t)
-	n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set-string="+n.imageValues(*releasedImage))
+	n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set="+plaintext, "--set-string="+n.imageValues(*releasedImage))
 	n.wantCluster(3)
 	c := n.startClients(clientSecret, "list="+n.nodes(""), "service=stile")
 	secrets := n.get("secret/stile", ".data")
-	n.wantRefusal(n.imageValues(*image), "plaintext=true")
 	c.during("the upgrade from the latest release", func() {
-		n.upgrade(n.imageValues(*image), plaintext, "existingSecret=stile")
+		n.upgrade(n.imageValues(*image), "existingSecret=stile")
 		n.wantCluster(3)
 	})
 	n.kubectl("exec", "stile-1", "--", "stile", "acquire", "through-the-service", "--addrs=stile")

@@ -18,12 +18,12 @@ func (n namespace) createSecrets() {
 	n.kubectl(args...)
 }
 
-// withPlaintext returns a copy of an overlay without TLS, in which STILE_PLAINTEXT is uncommented.
-func (n namespace) withPlaintext(overlay string) string {
+// withPlaintext returns a copy of an overlay without TLS from the directory files, in which STILE_PLAINTEXT is uncommented.
+func (n namespace) withPlaintext(files, overlay string) string {
 	n.Helper()
 	dir := n.TempDir()
 	for _, name := range []string{"kubernetes", "kubernetes-quorum"} {
-		n.must(os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)))
+		n.must(os.CopyFS(filepath.Join(dir, name), os.DirFS(filepath.Join(files, name))))
 	}
 	file := filepath.Join(dir, "kubernetes", "stile.yaml")
 	text, err := os.ReadFile(file)
@@ -59,13 +59,13 @@ func TestManifestsWithQuorumAndTLS(t *testing.T) {
 func TestUpgradeOfManifests(t *testing.T) {
 	n := newNamespace(t)
 	n.createSecrets()
-	n.applyOverlay(n.releasedFiles()+"/kubernetes-quorum", *releasedImage)
+	n.applyOverlay(n.withPlaintext(n.releasedFiles(), "kubernetes-quorum"), *releasedImage)
 	// With the manifests a node's address changes, so the manual asks for a JVM without a cache of names.
 	variables := map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "STILE_PLAINTEXT": "true"}
 	variables["JAVA_TOOL_OPTIONS"] = "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"
 	c := n.startClients(variables, "list="+n.nodes(".stile"))
 	c.during("the upgrade from the latest release", func() {
-		n.applyOverlay(n.withPlaintext("kubernetes-quorum"), *image)
+		n.applyOverlay(n.withPlaintext("../..", "kubernetes-quorum"), *image)
 		n.until(func() error {
 			_, err := n.try("", "kubectl", "exec", "stile-0", "--", "/stiled", "--check", "active")
 			return err

@@ -45,18 +45,19 @@ func TestSyncModeKeepsLocks(t *testing.T) {
 	n.wantHolder("the restart of all pods", token)
 }
 
-// The manifests name no mode, so the upgrade changes them from async to sync mode.
+// The manifests name no mode, so they run in sync mode.
 func TestUpgradeOfDefaultManifests(t *testing.T) {
 	n := newNamespace(t)
 	n.createSecrets()
 	flags := []string{clientsSecretFlag, "--addrs=" + strings.ReplaceAll(n.nodes(".stile"), ",", ":5625,") + ":5625"}
-	n.applyOverlay(n.releasedFiles()+"/kubernetes", *releasedImage)
+	released := n.withPlaintext(n.releasedFiles(), "kubernetes")
+	n.applyOverlay(released, *releasedImage)
 	token := n.kubectl(append([]string{"exec", "stile-0", "--", "stile", "acquire", "kept", "--lease=1h"}, flags...)...)
 
-	n.applyOverlay(n.withPlaintext("kubernetes"), *image)
+	n.applyOverlay(n.withPlaintext("../..", "kubernetes"), *image)
 	n.wantHolder("the upgrade", token, flags...)
 	n.restartAllPods()
 	n.wantHolder("the restart of all pods", token, flags...)
-	n.applyOverlay("../../kubernetes", *releasedImage)
+	n.applyOverlay(released, *releasedImage)
 	n.wantHolder("the rollback", token, flags...)
 }
