@@ -80,11 +80,8 @@ func TestChartRestartsOnlyWhenNeeded(t *testing.T) {
 }
 
 func TestChartStartsTheFirstNodeAlone(t *testing.T) {
-	all := renderChart(t, "mode: sync, replicas: 1", "mode: sync, firstNodeOnly: true", "mode: sync")
-	single, first, grown := all[0], all[1], all[2]
-	if args := fmt.Sprint(single.set.Spec.Template.Spec.Containers[0].Args); strings.Contains(args, "--replication") {
-		t.Errorf("a single node names a mode, so it can't return to the previous image: %s", args)
-	}
+	all := renderChart(t, "mode: sync, firstNodeOnly: true", "mode: sync")
+	first, grown := all[0], all[1]
 	if *first.set.Spec.Replicas != 1 || !strings.Contains(first.files.Data["stile-0.yaml"], "stile-2.locks.svc") {
 		t.Errorf("want one pod with the list of three, got %d with %s", *first.set.Spec.Replicas, first.files.Data["stile-0.yaml"])
 	}

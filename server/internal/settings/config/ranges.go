@@ -60,8 +60,8 @@ func (c *Config) checkRanges() error {
 		}
 	}
 	if c.MaxClusterVersion != 0 && c.MaxClusterVersion < versions.Oldest {
-		return fmt.Errorf("--max-cluster-version %d is out of range: this release needs version %d, so remove that setting; "+
-			"in a cluster, remove it on all nodes while they still run the previous release", c.MaxClusterVersion, versions.Oldest)
+		return fmt.Errorf("--max-cluster-version %d is out of range: this release needs version %d, so remove that setting",
+			c.MaxClusterVersion, versions.Oldest)
 	}
 	return nil
 }

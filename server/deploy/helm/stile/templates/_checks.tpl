@@ -13,7 +13,7 @@
   {{- fail "values under tls are set, but TLS is off: set tls.enabled=true, or remove them" -}}
 {{- end -}}
 {{- if not (or $tls.enabled .Values.plaintext) -}}
-  {{- fail "choose how secrets cross the network: set tls.enabled=true with a certificate, or plaintext=true to send them unencrypted. Running nodes without TLS upgrade with plaintext=true, and their clients need STILE_PLAINTEXT=true" -}}
+  {{- fail "choose how secrets cross the network: set tls.enabled=true with a certificate, or plaintext=true to send them unencrypted, for which the clients need STILE_PLAINTEXT=true" -}}
 {{- end -}}
 {{- if and $tls.enabled .Values.plaintext -}}
   {{- fail "tls.enabled and plaintext exclude each other: set one of them to false" -}}

@@ -44,10 +44,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - --config=/etc/stile/config/$(POD_NAME).yaml
-            {{- /* Sync mode is the default. The previous release refuses its name without peers, and a rollback must work. */}}
-            {{- if or $hasPeers (ne .Values.mode "sync") }}
             - --replication={{ .Values.mode }}
-            {{- end }}
             - --state-dir=/var/lib/stile
             - --listen=:5625
             - --admin=:5626

@@ -123,8 +123,7 @@ func (g *EndedGrant) better(other *EndedGrant) bool {
 	return (g.Uncertain || other.Uncertain) && g.Time.Before(other.Time)
 }
 
-// details counts what a node knows of a grant. Below cluster version 3, a standby knows no holder,
-// and sees every end as a release or an expiry.
+// details counts what a node knows of a grant.
 func (g *EndedGrant) details() (n int) {
 	for _, known := range []bool{!g.Approximate, g.Client != "", g.Account != "", g.Waited > 0, g.Ended != "released" && g.Ended != "expired"} {
 		if known {

@@ -19,7 +19,7 @@ type oldSecretsCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*oldSecretsCommand) Help() string {
-	return `Lists the connections that use an old secret of their account. The first line of an account's secret file is the current secret. SECRET is "second line" for the other secret in the file, which is still accepted, and "removed" on a node of an earlier release, which keeps a connection when its secret is removed. No secret is ever shown.
+	return `Lists the connections that use an old secret of their account. The first line of an account's secret file is the current secret. SECRET is "second line" for the other secret in the file, which is still accepted, and "removed" for a secret that has just been removed, until the node has closed the connection. No secret is ever shown.
 
 It knows only accounts. A connection that uses the client secret of --secret-file is never listed.
 
