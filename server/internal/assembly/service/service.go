@@ -33,8 +33,6 @@ type Host struct {
 	Opened func(*fencing.Store) error
 	// Listener takes the place of the port of --listen. The service closes it, also if it fails to start.
 	Listener net.Listener
-	// Forgets keeps a node in sync mode from storing its locks, so that a test can begin anew with a restart.
-	Forgets bool
 	// Clock and Dial are those of node.RuntimeConfig.
 	Clock func() time.Duration
 	Dial  func(ctx context.Context, addr string) (net.Conn, error)
@@ -167,7 +165,7 @@ func (s *Service) adminConfig(addr string, host Host) admin.Config {
 		Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
 		History: &s.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Accounts: cfg.Accounts,
 		ClientSecrets: cfg.Secrets, RequireSecret: cfg.AdminRequireSecret, Replication: cfg.Replication,
-		Log: s.log, DroppedLogLines: host.DroppedLogLines,
+		Durability: cfg.Durability, Log: s.log, DroppedLogLines: host.DroppedLogLines,
 		FailedReloads: s.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
 		ProxyProtocol: cfg.ProxyProtocol, Alive: n.Alive, Responds: n.Responds, Forwarder: n.Forwarder(),
 		Unreachable: func() string {

@@ -36,13 +36,13 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 		}
 		s.atClose(func() { rc.Audit.Close(auditAtExit) })
 	}
-	isQuorum := cfg.Replication == "quorum"
+	isQuorum := cfg.Durability == contract.Quorum
 	if !isQuorum {
 		if err := refuseRaftLog(cfg.StateDir); err != nil {
 			return err
 		}
 	}
-	err := s.openTable(&rc, host.Forgets)
+	err := s.openTable(&rc)
 	if err == nil && isQuorum {
 		rc.Quorum, err = node.OpenQuorumLog(cfg, log)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
@@ -17,9 +18,9 @@ func (s *Service) tableHome(store *fencing.Store) tablefile.Home {
 
 // openTable opens the stored table of sync mode. Any other mode would make its files stale, so they are removed,
 // but no lock is dropped in silence.
-func (s *Service) openTable(rc *node.RuntimeConfig, forgets bool) (err error) {
+func (s *Service) openTable(rc *node.RuntimeConfig) (err error) {
 	home := s.tableHome(rc.Store)
-	if s.cfg.Replication == "sync" && !forgets {
+	if s.cfg.Durability == contract.Disk {
 		rc.Table, rc.Saved, err = home.Open(clusterloop.BootClock)
 		return err
 	}
@@ -33,7 +34,7 @@ func (s *Service) openTable(rc *node.RuntimeConfig, forgets bool) (err error) {
 		return err
 	case locks == 0:
 		return home.Remove()
-	case s.cfg.Replication == "quorum":
+	case s.cfg.Durability == contract.Quorum:
 		return fmt.Errorf("%w: state directory %s has %d locks of sync mode, which this node would grant again: "+
 			"remove --replication quorum, or run stiled --discard-log to give those locks up", raftlog.ErrSettings, s.cfg.StateDir, locks)
 	}

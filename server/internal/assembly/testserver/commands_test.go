@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stile-lock/stile/protocol"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 func FuzzCommand(f *testing.F) {
@@ -35,7 +37,7 @@ func TestFlagsOverrideTheDefaultsInAnySpelling(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if !s.quorum {
+	if s.durability != contract.Quorum {
 		t.Error("the node is not in quorum mode")
 	}
 }

@@ -29,15 +29,15 @@ const patience = 20 * time.Second
 
 // Server is one node or a cluster. One goroutine at a time may use it.
 type Server struct {
-	network Network
-	log     io.Writer
-	dir     string
-	addrs   []string
-	args    [][]string         // of each node
-	nodes   []*service.Service // nil: it is down
-	stores  []*fencing.Store   // of the nodes that run
-	quorum  bool
-	closed  bool
+	network    Network
+	log        io.Writer
+	dir        string
+	addrs      []string
+	args       [][]string         // of each node
+	nodes      []*service.Service // nil: it is down
+	stores     []*fencing.Store   // of the nodes that run
+	durability contract.Durability
+	closed     bool
 }
 
 // New starts nodes with flags of stiled, and returns when they serve. The server closes the network.
@@ -100,7 +100,8 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 		}
 		s.addrs[i] = cfg.Listen
 		s.args = append(s.args, args)
-		s.quorum = cfg.Replication == "quorum"
+		cfg.ForgetLocks()
+		s.durability = cfg.Durability
 	}
 	return nil
 }
@@ -127,7 +128,7 @@ func (s *Server) launch(which ...int) error {
 		s.addrs[i] = l.Addr().String() // a port 0 of the flags is known now
 		began := time.Now()
 		hosts = append(hosts, service.Host{
-			Listener: l, Dial: s.network.Dial, Forgets: true,
+			Listener: l, Dial: s.network.Dial,
 			Clock: func() time.Duration { return time.Since(began) + time.Hour },
 			Opened: func(store *fencing.Store) error {
 				s.stores[i] = store
@@ -140,6 +141,7 @@ func (s *Server) launch(which ...int) error {
 		if err != nil {
 			return err
 		}
+		cfg.Durability = s.durability
 		host := hosts[0]
 		hosts = hosts[1:]
 		if host.Log = service.Logger(cfg, s.log); len(s.nodes) > 1 {
@@ -174,7 +176,7 @@ func (s *Server) settle() (active int, err error) {
 			status := n.Status()
 			serves, redirect := n.Node().Serving()
 			switch {
-			case serves && active < 0 && (s.quorum || !status.Sync || len(status.InSync) == running-1):
+			case serves && active < 0 && (!s.durability.IsSync() || len(status.InSync) == running-1):
 				active = i
 			case status.Role == contract.Active.String() || redirect == "" || !status.Complete:
 				behind = append(behind, fmt.Sprintf("node %d is %s (%s)", i, status.Role, status.Reason))
@@ -191,7 +193,7 @@ func (s *Server) settle() (active int, err error) {
 
 // needed is how many nodes must run for one to serve.
 func (s *Server) needed() int {
-	if s.quorum {
+	if s.durability == contract.Quorum {
 		return len(s.nodes)/2 + 1
 	}
 	return 1

@@ -28,7 +28,7 @@ type site struct {
 }
 
 // sitesOf prepares a cluster that does not run yet.
-func sitesOf(t *testing.T, nodes int, mode string) (sites []*site) {
+func sitesOf(t *testing.T, nodes int, mode contract.Durability) (sites []*site) {
 	var peers contract.List
 	for id := range nodes {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -41,7 +41,8 @@ func sitesOf(t *testing.T, nodes int, mode string) (sites []*site) {
 	}
 	for i, s := range sites {
 		s.cfg = configOf(t, peers)
-		s.cfg.Self, s.cfg.Replication = i, mode
+		s.cfg.Self = i
+		s.cfg.Durability = mode
 		s.cfg.Addr, s.cfg.Log = s.listener.Addr(), s.logged.logger()
 		s.cfg.Heartbeat = 100 * time.Millisecond
 		s.cfg.FailbackDelay = time.Second // if the second node is elected first
@@ -52,7 +53,7 @@ func sitesOf(t *testing.T, nodes int, mode string) (sites []*site) {
 }
 
 func (s *site) start(t *testing.T) {
-	if s.cfg.Replication == "quorum" {
+	if s.cfg.Durability == contract.Quorum {
 		var err error
 		s.cfg.RaftLog, err = raftlog.Open(raftlog.Config{
 			StateDir: s.cfg.StateDir, Peers: s.cfg.PeerList, Self: s.cfg.Self, Logger: s.cfg.Log, CheckVersion: func(int) error { return nil },
@@ -99,8 +100,8 @@ func (s *site) waitToBeTold(t *testing.T, event string) {
 }
 
 func TestTheLifeOfACluster(t *testing.T) {
-	for _, mode := range []string{"async", "quorum"} {
-		t.Run(mode, func(t *testing.T) {
+	for name, mode := range map[string]contract.Durability{"async": contract.Memory, "quorum": contract.Quorum} {
+		t.Run(name, func(t *testing.T) {
 			sites := sitesOf(t, 3, mode)
 			for _, s := range sites {
 				s.start(t)
@@ -118,7 +119,7 @@ func TestTheLifeOfACluster(t *testing.T) {
 			if status.Version != versions.Newest || status.Speaks != versions.Newest || peer.Speaks != versions.Newest || !second.PeerConnected() {
 				t.Errorf("the status is %+v", status)
 			}
-			if !slices.Contains(status.Problems, limitReached) || (second.Writer() != nil) != (mode == "quorum") {
+			if !slices.Contains(status.Problems, limitReached) || (second.Writer() != nil) != (mode == contract.Quorum) {
 				t.Errorf("the problems are %q, and the writer is %v", status.Problems, second.Writer())
 			}
 			if _, granted := second.NextToken(); granted || second.Epoch() != 0 || second.TokensUsedUp() {
@@ -158,7 +159,7 @@ func TestTheLifeOfACluster(t *testing.T) {
 }
 
 func TestAPeerThatIsDownIsNamedOnce(t *testing.T) {
-	sites := sitesOf(t, 2, "async")
+	sites := sitesOf(t, 2, contract.Memory)
 	s := sites[0]
 	_ = sites[1].listener.Close()
 	s.cfg.StartupTimeout = time.Millisecond
@@ -175,7 +176,7 @@ func TestAPeerThatIsDownIsNamedOnce(t *testing.T) {
 }
 
 func TestANodeWithAWrongListEnds(t *testing.T) {
-	sites := sitesOf(t, 2, "async")
+	sites := sitesOf(t, 2, contract.Memory)
 	s := sites[0]
 	s.cfg.PeerList = slices.Clone(s.cfg.PeerList)
 	s.cfg.PeerList[1].Addr = s.cfg.PeerList[0].Addr

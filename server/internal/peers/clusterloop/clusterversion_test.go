@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
@@ -36,7 +37,7 @@ func (s *site) wantToGoOn(t *testing.T) {
 }
 
 func TestTheVersionRisesWhenAllNodesAllowIt(t *testing.T) {
-	sites := sitesOf(t, 2, "async")
+	sites := sitesOf(t, 2, contract.Memory)
 	for _, s := range sites {
 		s.cfg.MaxVersion = next
 		s.start(t)
@@ -52,7 +53,7 @@ func TestTheVersionRisesWhenAllNodesAllowIt(t *testing.T) {
 // A node that has agreed on no version ends, and leaves its state directory at the version that it had.
 // The nodes that serve go on, also one that starts later.
 func TestAPeerThatIsTooOldStaysOut(t *testing.T) {
-	sites := sitesOf(t, 3, "async")
+	sites := sitesOf(t, 3, contract.Memory)
 	active, standby, old := sites[0], sites[1], sites[2]
 	for _, s := range []*site{active, standby} {
 		s.cfg.MaxVersion = next
@@ -76,7 +77,7 @@ func TestAPeerThatIsTooOldStaysOut(t *testing.T) {
 
 // Both the new node and the old one would have the table, and take over after the active node.
 func TestANodeEndsIfTheActiveNodeFeedsAPeerThatIsTooOld(t *testing.T) {
-	sites := sitesOf(t, 3, "async")
+	sites := sitesOf(t, 3, contract.Memory)
 	active, upgraded, old := sites[0], sites[1], sites[2]
 	active.cfg.MaxVersion, upgraded.cfg.MaxVersion = next, next
 	upgraded.cfg.Store.RaiseVersion(next)

@@ -54,7 +54,8 @@ func (l *Loop) newMesh() *transport.Mesh {
 		Self: l.self.ID, Incarnation: l.incarnation, List: l.peers.String(),
 		Secret: l.cfg.ClusterSecret, LocalIP: loopbackOf(l.cfg.Addr), Dial: l.cfg.Dial,
 		Next: l.nextFrame, Hello: l.hello,
-		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.runningVersion, Stores: l.Stores(),
+		Release: buildinfo.Release(), MaxVersion: l.cfg.MaxVersion, Version: l.runningVersion,
+		Stores:           l.cfg.Durability == contract.Disk,
 		Settings:         func() string { return encodeSettings(sharedSettings(l.cfg.Config)) },
 		HandshakeTimeout: l.cfg.FailureTimeout, Log: l.cfg.Log,
 	}

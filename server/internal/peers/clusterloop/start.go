@@ -105,7 +105,7 @@ func (l *Loop) Settings() *config.Config { return l.cfg.Config }
 func (l *Loop) Self() uint8 { return l.self.ID }
 
 // Alone reports whether no other node can join, and there is no Raft log.
-func (l *Loop) Alone() bool { return l.cfg.Self < 0 && l.cfg.RaftLog == nil }
+func (l *Loop) Alone() bool { return l.cfg.Self < 0 && l.cfg.Durability != contract.Quorum }
 
 // Clock is the monotonic clock of the loop.
 func (l *Loop) Clock() func() time.Duration { return l.cfg.Clock }
@@ -118,7 +118,7 @@ func (l *Loop) Start(node Node, admission *admit.Node) error {
 	l.node, l.admission = node, admission
 	now := l.cfg.Clock()
 	env := environment{Mesh: l.mesh, Node: node, loop: l}
-	if l.cfg.RaftLog != nil {
+	if l.cfg.Durability == contract.Quorum {
 		l.startQuorum(env, now)
 		l.member = l.quorum
 	} else {
@@ -149,7 +149,7 @@ func (l *Loop) memberConfig() cluster.Config {
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout:   cfg.StopTimeout * 9 / 10, // the rest is left to answer the clients
 		FailbackDelay: cfg.FailbackDelay,
-		Sync:          cfg.Replication == "sync",
+		Sync:          cfg.Durability.IsSync(),
 		SyncTimeout:   cfg.LagTimeout(),
 		Known:         replication.Epoch(cfg.Store.Known()),
 		Version:       version, MaxVersion: cfg.MaxVersion,

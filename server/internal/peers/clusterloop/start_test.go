@@ -113,6 +113,7 @@ func configOf(t *testing.T, peers contract.List) Config {
 	if err != nil {
 		t.Fatal(err)
 	}
+	settings.ForgetLocks()
 	settings.StateDir = t.TempDir()
 	settings.PeerList, settings.Self = peers, min(len(peers)-1, 0)
 	store, err := fencing.OpenStore(settings.StateDir)

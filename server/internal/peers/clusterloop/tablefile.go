@@ -68,6 +68,3 @@ func (l *Loop) Write() {
 	l.member.KickAll()
 	l.cfg.Table.WriteNow()
 }
-
-// Stores reports whether the node has its table in files of sync mode.
-func (l *Loop) Stores() bool { return l.cfg.Table != nil }

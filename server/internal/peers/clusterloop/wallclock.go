@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/epochclock"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
@@ -39,7 +40,7 @@ func (l *Loop) storeClock() {
 
 // chooseEpoch is for any goroutine.
 func (l *Loop) chooseEpoch(above uint32) (fencing.Choice, error) {
-	if l.cfg.RaftLog != nil && len(l.peers) > 1 {
+	if l.cfg.Durability == contract.Quorum && len(l.peers) > 1 {
 		return l.cfg.Store.ChooseAgreed(above, l.cfg.Wall())
 	}
 	return l.cfg.Store.Choose(above, l.cfg.Wall())

@@ -39,6 +39,7 @@ type Config struct {
 	History  *node.History
 	// Replication is the value of --replication; empty: it is not reported.
 	Replication string
+	Durability  contract.Durability
 
 	// Secrets allow every request. Without them no lock can be broken.
 	Secrets *secrets.Set

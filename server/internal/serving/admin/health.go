@@ -44,7 +44,7 @@ type health struct {
 	now          time.Time
 	stopping     bool
 	cluster      contract.Status
-	quorum       bool
+	durability   contract.Durability
 	usedUp       bool // no fencing token is left
 	certificates []certs.Expiry
 	reloads      []FailedReload
@@ -214,7 +214,7 @@ func (h *health) active(all []finding) (text string, active bool) {
 
 // health collects what readiness and problems are derived from.
 func (s *Server) health() health {
-	h := health{now: time.Now(), stopping: s.cfg.Node.Stopping(), cluster: s.cfg.Cluster(), quorum: s.cfg.Replication == "quorum"}
+	h := health{now: time.Now(), stopping: s.cfg.Node.Stopping(), cluster: s.cfg.Cluster(), durability: s.cfg.Durability}
 	h.barred = append(s.cfg.Node.Barred(), s.wrong.Barred(h.now)...)
 	h.dialed = s.cfg.Node.DialedByPeers()
 	h.usedUp = s.cfg.TokensUsedUp != nil && s.cfg.TokensUsedUp()

@@ -15,7 +15,7 @@ const alone = "this node reaches no peer, so no other node has its locks, and an
 func (h *health) isAlone() bool {
 	c := &h.cluster
 	reachesPeer := slices.ContainsFunc(c.Peers, func(p contract.PeerStatus) bool { return p.Reachable })
-	mayBeSecond := c.Mode == contract.Serve.String() && !h.quorum && !c.Isolated
+	mayBeSecond := c.Mode == contract.Serve.String() && h.durability != contract.Quorum && !c.Isolated
 	return mayBeSecond && h.expectsPeers() && len(c.Peers) > 0 && !reachesPeer
 }
 

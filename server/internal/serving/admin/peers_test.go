@@ -29,7 +29,7 @@ func TestProblemsOfPeers(t *testing.T) {
 		"stopping":          {health: health{stopping: true}, view: contract.Status{Peers: peers{dead}}},
 		"alone":             {view: contract.Status{Peers: peers{dead}}, problems: []string{alone, unreachable}},
 		"alone, sync":       {view: contract.Status{Sync: true, Peers: peers{dead}}, problems: []string{noneInSync + "; " + alone, unreachable}},
-		"alone, quorum":     {health: health{quorum: true}, view: contract.Status{Sync: true, Peers: peers{dead}}, problems: []string{noneInSync, unreachable}},
+		"alone, quorum":     {health: health{durability: contract.Quorum}, view: contract.Status{Sync: true, Peers: peers{dead}}, problems: []string{noneInSync, unreachable}},
 		"alone since its restart": {
 			view:     contract.Status{Isolated: true, Peers: peers{dead}},
 			problems: []string{"or --peers; no other node has its locks", unreachable},
@@ -50,7 +50,7 @@ func TestProblemsOfPeers(t *testing.T) {
 		for i := range min(len(got), len(test.problems)) {
 			isRight = isRight && strings.Contains(got[i], test.problems[i])
 		}
-		if !isRight || h.quorum && strings.Contains(got[0], alone) {
+		if !isRight || h.durability == contract.Quorum && strings.Contains(got[0], alone) {
 			t.Errorf("%s: %q, want %q", name, got, test.problems)
 		}
 		said, _ := h.ready(found)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 )
 
@@ -102,8 +103,8 @@ func TestAllocsOfACluster(t *testing.T) {
 	if raceEnabled || invariants.Enabled {
 		t.Skip("a checked build allocates")
 	}
-	for _, mode := range []string{"sync", "quorum"} {
-		t.Run(mode, func(t *testing.T) {
+	for name, mode := range map[string]contract.Durability{"sync": contract.Disk, "quorum": contract.Quorum} {
+		t.Run(name, func(t *testing.T) {
 			// With one processor, the size of a batch does not depend on the machine.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 			l, rt := node.StartPair(t, mode)
@@ -139,9 +140,9 @@ func TestAllocsOfACluster(t *testing.T) {
 }
 
 // lastEntry returns the index of the last entry in the quorum log, 0 in other modes.
-func lastEntry(t *testing.T, mode string, rt *node.Runtime) (index int) {
+func lastEntry(t *testing.T, mode contract.Durability, rt *node.Runtime) (index int) {
 	t.Helper()
-	if mode != "quorum" {
+	if mode != contract.Quorum {
 		return 0
 	}
 	if _, err := fmt.Sscanf(rt.Status().Position, "%d/%d", new(int), &index); err != nil {

@@ -59,6 +59,7 @@ func TestClocksThatDiffer(t *testing.T) {
 				stores[id] = store
 				h = newRuntime(t, RuntimeConfig{
 					Config: with(func(c *config.Config) {
+						c.ForgetLocks()
 						c.PeerList, c.Self, c.Heartbeat, c.FailbackDelay = list, id, 100*time.Millisecond, config.FailbackManual
 					}),
 					Store: store, Wall: func() time.Time { return time.Now().Add(ahead[id]) },

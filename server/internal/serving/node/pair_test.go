@@ -16,7 +16,7 @@ import (
 
 // StartPair starts two nodes in this process. It returns the active one and its listener when the other
 // has its table.
-func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
+func StartPair(t *testing.T, mode contract.Durability) (net.Listener, *Runtime) {
 	var listeners []net.Listener
 	var peers contract.List
 	for id := range uint8(2) {
@@ -29,7 +29,7 @@ func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
 	var nodes []*Runtime
 	for i, l := range listeners {
 		cfg := with(func(c *config.Config) {
-			c.PeerList, c.Self, c.Replication, c.StateDir = peers, i, replication, stateDir(t)
+			c.PeerList, c.Self, c.Durability, c.StateDir = peers, i, mode, stateDir(t)
 			c.FailureTimeout = patience // a slow machine must not cause a failover
 		})
 		nodes = append(nodes, startOnDisk(t, cfg, l))
@@ -58,7 +58,7 @@ func startOnDisk(t *testing.T, cfg *config.Config, l net.Listener) *Runtime {
 		t.Fatal(err)
 	}
 	rc := RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: slog.New(slog.DiscardHandler), History: new(History)}
-	if cfg.Replication == "quorum" {
+	if cfg.Durability == contract.Quorum {
 		rc.Quorum, err = OpenQuorumLog(cfg, rc.Log)
 	} else {
 		rc.Table, rc.Saved, err = tablefile.Home{StateDir: cfg.StateDir, Store: store, Logger: rc.Log}.Open(clusterloop.BootClock)

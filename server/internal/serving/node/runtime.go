@@ -62,7 +62,7 @@ type Runtime struct {
 func NewRuntime(cfg RuntimeConfig) (*Runtime, error) {
 	loop := newLoop(cfg)
 	n := New(Config{
-		Config: loop.Settings(), Tokens: loop.NextToken, Cluster: clusterOf(loop, cfg.Quorum != nil),
+		Config: loop.Settings(), Tokens: loop.NextToken, Cluster: clusterOf(loop),
 		Log: cfg.Log, Audit: cfg.Audit,
 	})
 	rt := &Runtime{node: n, loop: loop}
@@ -85,18 +85,20 @@ func newLoop(cfg RuntimeConfig) *clusterloop.Loop {
 }
 
 // clusterOf returns nil for a node that keeps no log of changes.
-func clusterOf(loop *clusterloop.Loop, quorum bool) *Cluster {
-	if loop.Alone() && !loop.Stores() {
+func clusterOf(loop *clusterloop.Loop) *Cluster {
+	cfg := loop.Settings()
+	stores := cfg.Durability == contract.Disk
+	if loop.Alone() && !stores {
 		return nil
 	}
-	cfg := loop.Settings()
 	c := &Cluster{
-		Sync: cfg.Replication == "sync" || quorum, Quorum: quorum, Alone: loop.Alone(), HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
+		Sync: cfg.Durability.AnswersWait(), Quorum: cfg.Durability == contract.Quorum,
+		Alone: loop.Alone(), HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
 		Kick: loop.KickAll, Peer: loop.Mesh().Accept,
 		IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
 		Clock:  loop.Clock(), PauseLimit: cfg.Heartbeat,
 	}
-	if loop.Stores() {
+	if stores {
 		c.Flush, c.Write = loop.Flush, loop.Write
 	}
 	return c

@@ -65,6 +65,7 @@ func TestPeersThatAskForOtherSecrets(t *testing.T) {
 		log := slog.New(slog.NewTextHandler(&logs[id], nil))
 		h := newRuntime(t, RuntimeConfig{
 			Config: with(func(c *config.Config) {
+				c.ForgetLocks()
 				c.PeerList, c.Self, c.FailureTimeout = list, id, 5*time.Second
 				c.Secrets, c.ClusterSecret = secrets.NewSet(clients...), secrets.NewSet([]byte("of the cluster"))
 			}),

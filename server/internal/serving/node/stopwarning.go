@@ -17,7 +17,7 @@ const (
 // The loop must still run, because only the loop knows whether another node has taken over.
 func (rt *Runtime) warnOfHeldLocks() {
 	cfg := rt.loop.Settings()
-	if cfg.Replication == "quorum" || rt.loop.Stores() {
+	if cfg.Durability == contract.Quorum || cfg.Durability == contract.Disk {
 		return
 	}
 	held := rt.node.Status().Held

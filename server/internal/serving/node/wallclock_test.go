@@ -9,14 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
 func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
-	for _, mode := range []string{"async", "quorum"} {
-		t.Run(mode, func(t *testing.T) {
-			cfg := with(func(c *config.Config) { c.Self, c.Replication, c.StateDir = -1, mode, stateDir(t) })
+	for name, mode := range map[string]contract.Durability{"async": contract.Memory, "quorum": contract.Quorum} {
+		t.Run(name, func(t *testing.T) {
+			cfg := with(func(c *config.Config) { c.Self, c.Durability, c.StateDir = -1, mode, stateDir(t) })
 			store, err := fencing.OpenStore(cfg.StateDir)
 			if err != nil {
 				t.Fatal(err)
@@ -27,7 +28,7 @@ func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
 				Config: cfg, Addr: new(net.TCPAddr), Store: store, Log: slog.New(slog.DiscardHandler), History: new(History),
 				Wall: func() time.Time { return time.Now().Add(-time.Duration(slow.Load())) },
 			}
-			if mode == "quorum" {
+			if mode == contract.Quorum {
 				rc.Quorum, err = OpenQuorumLog(cfg, rc.Log)
 			}
 			if err != nil {

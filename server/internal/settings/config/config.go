@@ -119,6 +119,8 @@ type Config struct {
 	Accounts *accounts.Registry `kong:"-"`
 	// TLS is what the TLS files hold; nil: none is spoken.
 	TLS *certs.Certs `kong:"-"`
+	// Durability is Replication, parsed.
+	Durability contract.Durability `kong:"-"`
 	// PeerList is Peers, parsed.
 	PeerList contract.List `kong:"-"`
 	// TrustedProxies is HTTPTrustedProxies, parsed.
@@ -243,6 +245,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		return nil, err
 	}
 	c.applyOff()
+	c.Durability = durabilities[c.Replication]
 	// The result of these commands must not depend on files and names that only a start needs.
 	if c.Check != "" && c.Check != CheckConfig {
 		return &c, nil
@@ -320,7 +323,7 @@ func (c *Config) check(hasStateDir bool) error {
 	if err := c.checkRanges(); err != nil {
 		return err
 	}
-	if _, err := os.Stat(c.StateDir); err != nil && c.Replication == "quorum" && !filepath.IsAbs(c.StateDir) {
+	if _, err := os.Stat(c.StateDir); err != nil && c.Durability == contract.Quorum && !filepath.IsAbs(c.StateDir) {
 		c.Warnings = append(c.Warnings, "--state-dir "+c.StateDir+" is a relative path, so the node won't find its locks if you start it from another working directory: give an absolute path")
 	}
 	if c.StateDir, err = filepath.Abs(c.StateDir); err != nil {

@@ -16,6 +16,8 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/protocol/testca"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // clean takes every STILE_… variable out of the environment of the test.
@@ -92,7 +94,7 @@ func TestDefaults(t *testing.T) {
 		StopTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute, HelloTimeout: time.Minute, HandshakeTimeout: 10 * time.Second,
 		MaxWrongSecrets: 100, MaxHeld: 10_000_000,
 		MaxConnections: 10_000, MaxWaiters: 1_000_000, MaxWaitersPerKey: 200_000, MaxWatchers: 100_000, MaxUnanswered: 4096,
-		Replication: "sync", FailbackDelay: time.Second,
+		Replication: "sync", Durability: contract.Disk, FailbackDelay: time.Second,
 		Heartbeat: 200 * time.Millisecond, FailureTimeout: time.Second, StartupTimeout: time.Second,
 		History: "on", LogLevel: "info", LogFormat: "text",
 		Self: -1,
@@ -189,7 +191,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "PeerList", "TrustedProxies", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "Durability", "PeerList", "TrustedProxies", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
 			continue
 		}
 		if !ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/system/access"
 )
 
@@ -92,7 +93,7 @@ func (c *Config) checkStateDir(exposed string, isGiven bool) error {
 // warnOfTemporaryStateDir needs an absolute StateDir. With PrivateTmp, as in the packaged unit, a service gets
 // its own /tmp and /var/tmp, which systemd deletes when the service stops. Another unit may keep them, so the node starts.
 func (c *Config) warnOfTemporaryStateDir() {
-	if c.Replication == "async" || !access.UnderSystemd() {
+	if c.Durability == contract.Memory || !access.UnderSystemd() {
 		return
 	}
 	for _, temporary := range []string{"/tmp", "/var/tmp"} {

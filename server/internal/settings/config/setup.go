@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
@@ -18,7 +19,7 @@ var isInMemory = disk.IsInMemory
 // warnOfSetup warns of set-ups that look healthy until a node fails, or until a second client comes.
 // A node that only this machine can reach is taken for a test.
 func (c *Config) warnOfSetup(servesOthers bool) {
-	isQuorum := c.Replication == "quorum"
+	isQuorum := c.Durability == contract.Quorum
 	if isQuorum && len(c.PeerList) == 2 {
 		c.Warnings = append(c.Warnings, "two nodes in quorum mode have no failover, because a majority needs both, so no lock is granted "+
 			"while either is down: add a third node")
@@ -32,7 +33,7 @@ func (c *Config) warnOfSetup(servesOthers bool) {
 	if !isQuorum {
 		logDir, stored = c.StateDir, "the lock table"
 	}
-	if servesOthers && c.Replication != "async" && isInMemory(logDir) {
+	if servesOthers && c.Durability != contract.Memory && isInMemory(logDir) {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%s in --state-dir %s is in memory (tmpfs), so held keys can be granted again once all nodes "+
 			"have been rebooted or replaced: use a persistent disk or volume", stored, c.StateDir))
 	}
