@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -17,11 +16,12 @@ import (
 	"github.com/stile-lock/stile/server/internal/system/proxyproto"
 )
 
-// serveHTTP serves locks over HTTP until stop is called. Its error goes to failed.
-func serveHTTP(cfg *config.Config, n *node.Runtime, probes *admin.Server, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
+// serveHTTP serves locks over HTTP until stop is called. Its error goes to s.failed.
+func (s *Service) serveHTTP(probes *admin.Server, l net.Listener) (stop func(context.Context) error) {
+	cfg := s.cfg
 	srv := httplocks.New(httplocks.Config{
-		Node: n.Gateway(), Unready: unreadyOf(probes, n.Node()),
-		MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: log,
+		Node: s.node.Gateway(s.loop.Mesh().DialAsClient), Unready: unreadyOf(probes, s.node),
+		MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: s.log,
 		ProxyProtocol: cfg.ProxyProtocol,
 	})
 	if cfg.ProxyProtocol {
@@ -31,7 +31,7 @@ func serveHTTP(cfg *config.Config, n *node.Runtime, probes *admin.Server, l net.
 	if cfg.TLS != nil {
 		secure = cfg.TLS.Server()
 	}
-	go func() { failed <- srv.Serve(l, secure) }()
+	go func() { s.failed <- srv.Serve(l, secure) }()
 	return srv.Shutdown
 }
 

@@ -40,7 +40,7 @@ func (s *Service) logStart(l, admin, httpPort net.Listener) {
 		attrs = append(attrs, slog.String("peers", cfg.PeerList.String()), slog.Int("id", int(cfg.PeerList[cfg.Self].ID)),
 			slog.String("replication", cfg.Replication))
 	} else {
-		attrs = append(attrs, slog.Uint64("epoch", uint64(s.runtime.Epoch())))
+		attrs = append(attrs, slog.Uint64("epoch", uint64(s.loop.Epoch())))
 	}
 	if cfg.Advertise != "" {
 		attrs = append(attrs, slog.String("advertise", cfg.Advertise))

@@ -53,7 +53,7 @@ func (s *Service) report(all []config.Reloaded, why string) {
 	if len(all) == 0 {
 		return
 	}
-	s.Node().CloseRevoked() // first, so that an operator can rely on the lines of the log
+	s.node.CloseRevoked() // first, so that an operator can rely on the lines of the log
 	failed := slices.Clone(s.lastReload())
 	for _, r := range all {
 		failed = slices.DeleteFunc(failed, func(f admin.FailedReload) bool { return f.Setting == r.What })
@@ -87,7 +87,7 @@ func (s *Service) report(all []config.Reloaded, why string) {
 		}
 	}
 	s.failedReloads.Store(&failed)
-	s.runtime.RecheckPeers()
+	s.loop.Mesh().Recheck() // the new secrets or certificates may no longer fit those of the peers
 }
 
 // lastReload returns the settings whose files are invalid now.

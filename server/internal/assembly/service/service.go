@@ -1,6 +1,13 @@
 // Package service puts a whole node together from its settings: the state directory, the ports, the
-// runtime, the admin server, locks over HTTP, and the reloading of files. It leaves the process alone
+// cluster's loop, the admin server, locks over HTTP, and the reloading of files. It leaves the process alone
 // (signals, limits, the service manager), so that stiled and a test can both run it.
+//
+//   - service.go: the ports, and the start and the end of the whole
+//   - start.go, table.go, quorumlog.go: opening the files that the node's mode needs, and refusing those of another mode
+//   - version.go: the cluster versions that the settings allow
+//   - runtime.go: joining package node with the loop of package clusterloop
+//   - stopwarning.go: the warning of a node that stops with locks and without a successor
+//   - http.go, reload.go, log.go: locks over HTTP, reloading files, and the node's log
 package service
 
 import (
@@ -17,7 +24,9 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/serving/admin"
+	"github.com/stile-lock/stile/server/internal/serving/forward"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
@@ -33,20 +42,22 @@ type Host struct {
 	Opened func(*fencing.Store) error
 	// Listener takes the place of the port of --listen. The service closes it, also if it fails to start.
 	Listener net.Listener
-	// Clock and Dial are those of node.RuntimeConfig.
+	// Clock and Dial are those of clusterloop.Config.
 	Clock func() time.Duration
 	Dial  func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Service is a running node.
 type Service struct {
-	cfg      *config.Config
-	log      *slog.Logger
-	runtime  *node.Runtime
-	history  node.History
-	stopHTTP func(context.Context) error
-	forward  net.Listener // of --listen-forward; nil: there is none
-	closers  []func()
+	cfg       *config.Config
+	log       *slog.Logger
+	node      *node.Node
+	loop      *clusterloop.Loop
+	forwarder *forward.Server
+	history   node.History
+	stopHTTP  func(context.Context) error
+	forward   net.Listener // of --listen-forward; nil: there is none
+	closers   []func()
 
 	failed        chan error // has room for all senders
 	reloads       chan struct{}
@@ -116,10 +127,10 @@ func (s *Service) start(host Host) error {
 
 	running, cancel := context.WithCancel(context.Background())
 	s.atClose(cancel)
-	go func() { s.failed <- s.Node().Serve(l) }()
+	go func() { s.failed <- s.node.Serve(l) }()
 	go func() {
 		select {
-		case err := <-s.runtime.Failed():
+		case err := <-s.loop.Failed():
 			s.failed <- err
 		case <-running.Done():
 		}
@@ -130,10 +141,10 @@ func (s *Service) start(host Host) error {
 		go func() { s.failed <- srv.Serve(adminPort, https) }()
 	}
 	if httpPort != nil {
-		s.stopHTTP = serveHTTP(cfg, s.runtime, srv, httpPort, s.log, s.failed)
+		s.stopHTTP = s.serveHTTP(srv, httpPort)
 	}
 	if s.forward != nil {
-		go s.runtime.Forwarder().Serve(s.forward)
+		go s.forwarder.Serve(s.forward)
 	}
 	s.logStart(l, adminPort, httpPort)
 	go s.watchFiles(running)
@@ -160,16 +171,16 @@ func (s *Service) listen(flag, addr, advice string) (net.Listener, error) {
 }
 
 func (s *Service) adminConfig(addr string, host Host) admin.Config {
-	cfg, n := s.cfg, s.runtime
+	cfg, loop := s.cfg, s.loop
 	ac := admin.Config{
-		Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
+		Node: s.node, Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: loop.Epoch, Cluster: loop.Status,
 		History: &s.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Accounts: cfg.Accounts,
 		ClientSecrets: cfg.Secrets, RequireSecret: cfg.AdminRequireSecret, Replication: cfg.Replication,
 		Durability: cfg.Durability, Log: s.log, DroppedLogLines: host.DroppedLogLines,
-		FailedReloads: s.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
-		ProxyProtocol: cfg.ProxyProtocol, Alive: n.Alive, Responds: n.Responds, Forwarder: n.Forwarder(),
+		FailedReloads: s.lastReload, TokensUsedUp: loop.TokensUsedUp, Disk: loop.LogStatus, HandOff: loop.HandOff,
+		ProxyProtocol: cfg.ProxyProtocol, Alive: loop.Alive, Responds: loop.Responds, Forwarder: s.forwarder,
 		Unreachable: func() string {
-			if n.PeerConnected() { // something forwards to --listen
+			if loop.PeerConnected() { // something forwards to --listen
 				return ""
 			}
 			return cfg.Unreachable
@@ -182,10 +193,10 @@ func (s *Service) adminConfig(addr string, host Host) admin.Config {
 }
 
 // Node is the part that serves clients.
-func (s *Service) Node() *node.Node { return s.runtime.Node() }
+func (s *Service) Node() *node.Node { return s.node }
 
 // Status returns the state of the cluster as this node sees it.
-func (s *Service) Status() contract.Status { return s.runtime.Status() }
+func (s *Service) Status() contract.Status { return s.loop.Status() }
 
 // Failed delivers the reason why the node can't go on.
 func (s *Service) Failed() <-chan error { return s.failed }
@@ -193,13 +204,13 @@ func (s *Service) Failed() <-chan error { return s.failed }
 // Check takes the lock of every shard of the lock table and runs a function in the
 // cluster's loop: it hangs if one of them is stuck.
 func (s *Service) Check() {
-	s.Node().Status()
+	s.node.Status()
 	s.Status()
 }
 
 // Stuck reports whether the main loop has been in one call for so long that a stop can't count on it.
 func (s *Service) Stuck() bool {
-	return s.runtime.LoopBusyFor() > max(s.cfg.StopTimeout/2, time.Second)
+	return s.loop.BusyFor() > max(s.cfg.StopTimeout/2, time.Second)
 }
 
 // Stop hands off the node's role and answers its clients, within --stop-timeout. Close must follow.
@@ -207,11 +218,11 @@ func (s *Service) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.StopTimeout)
 	defer cancel()
 	if len(s.cfg.PeerList) > 1 {
-		s.runtime.Forwarder().AwaitRecovery(s.cfg.StopTimeout / 2)
+		s.forwarder.AwaitRecovery(s.cfg.StopTimeout / 2)
 	}
 	s.closeForward() // first, so that the clients which the handoff sends away reach other nodes
 	// Requests over HTTP come second: during the handoff they follow the role like any client.
-	if err := errors.Join(s.runtime.Shutdown(ctx), s.stopHTTP(ctx)); err != nil {
+	if err := errors.Join(s.shutdown(ctx), s.stopHTTP(ctx)); err != nil {
 		s.log.Warn("connections closed at --stop-timeout before all replies were delivered",
 			slog.Duration("stop_timeout", s.cfg.StopTimeout))
 	}
@@ -220,9 +231,11 @@ func (s *Service) Stop() {
 // Kill ends all connections as the end of the process would. Close must follow.
 func (s *Service) Kill() {
 	s.closeForward()
-	s.runtime.Kill()
+	s.node.Cut()
+	s.closeLoop()
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
+	_ = s.node.Shutdown(now) // it cuts the connections that were accepted meanwhile
 	_ = s.stopHTTP(now)
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
-	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/storage/tablefile"
@@ -18,10 +17,10 @@ func (s *Service) tableHome(store *fencing.Store) tablefile.Home {
 
 // openTable opens the stored table of sync mode. Any other mode would make its files stale, so they are removed,
 // but no lock is dropped in silence.
-func (s *Service) openTable(rc *node.RuntimeConfig) (err error) {
-	home := s.tableHome(rc.Store)
+func (s *Service) openTable(lc *clusterloop.Config) (err error) {
+	home := s.tableHome(lc.Store)
 	if s.cfg.Durability == contract.Disk {
-		rc.Table, rc.Saved, err = home.Open(clusterloop.BootClock)
+		lc.Table, lc.Saved, err = home.Open(clusterloop.BootClock)
 		return err
 	}
 	saved, err := home.Read()
@@ -39,6 +38,6 @@ func (s *Service) openTable(rc *node.RuntimeConfig) (err error) {
 			"remove --replication quorum, or run stiled --discard-log to give those locks up", raftlog.ErrSettings, s.cfg.StateDir, locks)
 	}
 	s.log.Warn("the stored locks are only in memory from now on", slog.Int("locks", locks), slog.String("replication", s.cfg.Replication))
-	rc.Saved = saved
+	lc.Saved = saved
 	return nil
 }

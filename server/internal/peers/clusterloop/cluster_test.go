@@ -119,8 +119,8 @@ func TestTheLifeOfACluster(t *testing.T) {
 			if status.Version != versions.Newest || status.Speaks != versions.Newest || peer.Speaks != versions.Newest || !second.PeerConnected() {
 				t.Errorf("the status is %+v", status)
 			}
-			if !slices.Contains(status.Problems, limitReached) || (second.Writer() != nil) != (mode == contract.Quorum) {
-				t.Errorf("the problems are %q, and the writer is %v", status.Problems, second.Writer())
+			if !slices.Contains(status.Problems, limitReached) || (second.LogStatus() != nil) != (mode == contract.Quorum) {
+				t.Errorf("the problems are %q, and the status of the log is %v", status.Problems, second.LogStatus())
 			}
 			if _, granted := second.NextToken(); granted || second.Epoch() != 0 || second.TokensUsedUp() {
 				t.Error("a standby has tokens")

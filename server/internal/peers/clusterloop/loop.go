@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/admit"
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/quorum"
@@ -20,7 +19,7 @@ import (
 // maxPosted is how many calls can wait for the loop before post blocks.
 const maxPosted = 256
 
-// ErrStopped says that the loop has ended. Package node exports it, so its text names that package.
+// ErrStopped says that the loop has ended. Operators can see its text, in which the loop stands for the node.
 var ErrStopped = errors.New("node: stopped")
 
 // Loop runs a member. Any goroutine may call its exported methods.
@@ -30,11 +29,10 @@ type Loop struct {
 	self        contract.Peer
 	incarnation uint64
 
-	node      Node
-	admission *admit.Node
-	mesh      *transport.Mesh
-	writer    *raftlog.Writer // nil without a quorum
-	writers   sync.WaitGroup  // the goroutines that write to the state directory
+	node    Node
+	mesh    *transport.Mesh
+	writer  *raftlog.Writer // nil without a quorum
+	writers sync.WaitGroup  // the goroutines that write to the state directory
 
 	// The member, which is also one of the other two.
 	member   contract.Member

@@ -9,7 +9,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/admit"
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
@@ -23,20 +22,22 @@ import (
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
-// Config has the settings of a node, and what its loop needs beside them. Fields without a comment are those of
-// node.RuntimeConfig.
+// Config has the settings of a node, and what its loop needs beside them.
 type Config struct {
 	*config.Config
-	MaxVersion int          // the highest cluster version that the node speaks
-	RaftLog    *raftlog.Log // nil without a quorum
-	Table      *tablefile.Writer
-	Saved      *cluster.Saved
+	MaxVersion int // the highest cluster version that the node speaks
 
-	Addr  net.Addr
+	RaftLog *raftlog.Log      // only with contract.Quorum
+	Table   *tablefile.Writer // only with contract.Disk
+	Saved   *cluster.Saved    // the table to start with; nil: there is none
+
+	Addr  net.Addr // that the node listens on
 	Store *fencing.Store
-	Wall  func() time.Time
+	Wall  func() time.Time // the clock that epochs come from
 	Log   *slog.Logger
-	Audit *audit.Log
+	Audit *audit.Log // nil: there is none
+
+	// Clock and Dial are nil, except for a test on virtual time. Clock is monotonic and above 0, and Dial connects to a peer.
 	Clock func() time.Duration
 	Dial  func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -64,6 +65,8 @@ type Node interface {
 	SetCutOff(cutOff bool)
 	// SetSplit tells whether another node may be active beside this one.
 	SetSplit(split bool)
+	// SetDiskFull tells whether new locks are refused for lack of disk space. filler names what fills the disk, or is empty.
+	SetDiskFull(full bool, filler string)
 	// LinkLost tells that a link with a peer has ended. Unlike the other methods, any goroutine calls it.
 	LinkLost()
 
@@ -113,9 +116,9 @@ func (l *Loop) Clock() func() time.Duration { return l.cfg.Clock }
 // Mesh has the links with the peers.
 func (l *Loop) Mesh() *transport.Mesh { return l.mesh }
 
-// Start makes the member, and runs the loop. admission is that of the node. It fails if the saved table can't be read.
-func (l *Loop) Start(node Node, admission *admit.Node) error {
-	l.node, l.admission = node, admission
+// Start makes the member, and runs the loop. It fails if the saved table can't be read.
+func (l *Loop) Start(node Node) error {
+	l.node = node
 	now := l.cfg.Clock()
 	env := environment{Mesh: l.mesh, Node: node, loop: l}
 	if l.cfg.Durability == contract.Quorum {

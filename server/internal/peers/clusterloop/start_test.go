@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/accounts"
-	"github.com/stile-lock/stile/server/internal/core/admit"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
@@ -71,6 +69,7 @@ func (n *emptyNode) Written(uint64)                          {}
 func (n *emptyNode) Abandon()                                {}
 func (n *emptyNode) Reset()                                  {}
 func (n *emptyNode) SetCutOff(bool)                          {}
+func (n *emptyNode) SetDiskFull(bool, string)                {}
 func (n *emptyNode) SetSplit(bool)                           {}
 func (n *emptyNode) Passed(at time.Duration)                 { n.passed.Store(int64(at)) }
 func (n *emptyNode) SetMode(mode contract.Mode, _ string)    { n.note("mode ", mode) }
@@ -140,7 +139,7 @@ func start(t *testing.T, cfg Config) (*Loop, *emptyNode) {
 	if !l.Alone() {
 		n.shard.Follow(n.Now())
 	}
-	err := l.Start(n, admit.New(admit.Config{Shards: 1, Accounts: accounts.NewRegistry()}))
+	err := l.Start(n)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/serving/forward"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/certs"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/system/httplimit"
 	"github.com/stile-lock/stile/server/internal/system/proxyproto"
 	"github.com/stile-lock/stile/server/internal/system/ratelog"
@@ -76,7 +77,7 @@ type Config struct {
 	// HandOff passes the active role to a node; nil: there is no such route.
 	HandOff func(ctx context.Context, to int) (active uint8, err error)
 	// Disk returns the state of the log of quorum mode. It or its result may be nil.
-	Disk func() *node.LogStatus
+	Disk func() *raftlog.Status
 	// Forwarder connects this server with those of the other nodes; nil: it answers every request itself.
 	Forwarder *forward.Server
 }

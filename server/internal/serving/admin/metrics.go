@@ -18,6 +18,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/histogram"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/certs"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // snapshot is the state of a node at the time of a scrape.
@@ -29,7 +30,7 @@ type snapshot struct {
 	Serving  bool
 	Cluster  contract.Status
 	Problems int
-	Disk     *node.LogStatus // nil without a quorum
+	Disk     *raftlog.Status // nil without a quorum
 
 	Started       time.Time
 	LogLines      uint64            // dropped

@@ -19,6 +19,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/certs"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // document is where the metrics are described. After a change on purpose:
@@ -40,7 +41,7 @@ func full() snapshot {
 		Status: node.Status{Connections: 3, Held: 2, Waiting: 1, OnHold: 4},
 		Counts: &node.Counts{Refused: map[protocol.Code]uint64{protocol.CodeNotHeld: 9}, Renewals: 5, Redirects: 6},
 		Epoch:  60, Ready: true, Serving: true,
-		Disk:          &node.LogStatus{Bytes: 1 << 20, Free: 1 << 30},
+		Disk:          &raftlog.Status{Bytes: 1 << 20, Free: 1 << 30},
 		FailedReloads: 2, Ages: node.Ages{Grant: new(time.Hour), Job: new(time.Minute), Waiter: new(90 * time.Second), Scan: new(time.Minute)},
 		Accounts:     []node.AccountUse{{Account: &accounts.Account{Name: "billing"}, Rules: &accounts.Rules{MaxHeld: 10}}},
 		AdminRefused: map[string]uint64{"wrong": 3},

@@ -25,8 +25,8 @@ func (n *Node) auditEnd(key []byte, g history.Grant) {
 	}
 }
 
-// setSplit has the node mark what it records while another node may be active too.
-func (n *Node) setSplit(split bool) {
+// SetSplit has the node mark what it records while another node may be active too.
+func (n *Node) SetSplit(split bool) {
 	if split != n.history.Split() {
 		n.history.NoteSplit(n.now(), split)
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net"
 	"sync/atomic"
 	"time"
@@ -23,16 +24,15 @@ const (
 	notForwarded                // likewise, but the tunnel to the active node has failed
 )
 
-// Forwarder returns the part of the node that passes connections on to the active node.
-func (rt *Runtime) Forwarder() *forward.Server { return rt.node.forwarder }
-
-func (rt *Runtime) newForwarder() *forward.Server {
-	cfg := rt.node.cfg
-	return forward.New(forward.Config{
-		Node: rt.gateway(), Self: rt.loop.Self(), Secret: cfg.ClusterSecret,
-		MaxConnections: cfg.MaxConnections + connlimit.ExtraSlots, ProxyProtocol: cfg.ProxyProtocol,
-		Log: cfg.Log,
+// NewForwarder gives the node the part that passes connections on to the active node. It must be called before the node
+// serves. self is the id of this node, and dial is that of Gateway.
+func (n *Node) NewForwarder(self uint8, dial func(ctx context.Context, addr string) (net.Conn, error)) *forward.Server {
+	n.forwarder = forward.New(forward.Config{
+		Node: gateway{n, dial}, Self: self, Secret: n.cfg.ClusterSecret,
+		MaxConnections: n.cfg.MaxConnections + connlimit.ExtraSlots, ProxyProtocol: n.cfg.ProxyProtocol,
+		Log: n.cfg.Log,
 	})
+	return n.forwarder
 }
 
 func (g gateway) ServeHere(client net.Conn, tunnelFailed bool) {

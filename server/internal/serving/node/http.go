@@ -21,12 +21,10 @@ type gateway struct {
 	dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
-var _ httplocks.Backend = gateway{}
-
-// Gateway returns the node for the HTTP server for locks.
-func (rt *Runtime) Gateway() httplocks.Backend { return rt.gateway() }
-
-func (rt *Runtime) gateway() gateway { return gateway{rt.node, rt.loop.Mesh().DialAsClient} }
+// Gateway returns the node for the HTTP server for locks. dial connects to another node as a client.
+func (n *Node) Gateway(dial func(ctx context.Context, addr string) (net.Conn, error)) httplocks.Backend {
+	return gateway{n, dial}
+}
 
 func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 	sh := g.shards[shardCount-1] // which gets a new mode last
@@ -40,8 +38,8 @@ func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 
 func (g gateway) CutOff() bool { return g.cutOff.Load() }
 
-// setCutOff notes whether the active node is out of reach. This node then refuses what it would pass on.
-func (n *Node) setCutOff(cutOff bool) {
+// SetCutOff notes whether the active node is out of reach. This node then refuses what it would pass on.
+func (n *Node) SetCutOff(cutOff bool) {
 	if n.cutOff.Load() == cutOff {
 		return
 	}

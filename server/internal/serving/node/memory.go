@@ -16,9 +16,10 @@ const (
 	memoryStep  = 64 << 20
 )
 
-// watchMemory has package admit refuse new locks while the live heap is above two fifths of the limit. The rest is for
+// WatchMemory has package admit refuse new locks while the live heap is above two fifths of the limit. The rest is for
 // garbage, for tables that double, and for the second copy of the locks that a standby has while it receives a snapshot.
-func (n *Node) watchMemory(limit int64, quit <-chan struct{}) {
+// WatchMemory returns when quit is closed.
+func (n *Node) WatchMemory(limit int64, quit <-chan struct{}) {
 	most := uint64(limit) * 2 / 5
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	tick := time.NewTicker(memoryEvery)

@@ -2,8 +2,8 @@ package node
 
 import "fmt"
 
-// problems says at which limits the node refuses new locks, waiters or clients. memory is the limit of the process.
-func (n *Node) problems(memory int64) (all []string) {
+// Problems says at which limits the node refuses new locks, waiters or clients. memory is the limit of the process.
+func (n *Node) Problems(memory int64) (all []string) {
 	const holders = "; `stile keys` shows who holds them"
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	cfg := n.cfg
@@ -24,3 +24,6 @@ func (n *Node) problems(memory int64) (all []string) {
 	}
 	return all
 }
+
+// SetDiskFull has the node refuse new locks while full is true. filler names what fills the disk, and may be empty.
+func (n *Node) SetDiskFull(full bool, filler string) { n.admit.SetDiskFull(full, filler) }

@@ -177,8 +177,22 @@ func (w *Writer) syncMark(quit <-chan struct{}) {
 	}
 }
 
-// AddWritesTo adds how long each write took, with its sync.
-func (w *Writer) AddWritesTo(counts *histogram.Counts) { w.took.AddTo(counts) }
+// Status is what the metrics show of a log.
+type Status struct {
+	Bytes, Free int64            // Free is -1 if it is unknown
+	Writes      histogram.Counts // how long each took, with its sync
+}
+
+// Status returns the sizes of the last measurement, and the times of all writes.
+func (w *Writer) Status() *Status {
+	space := w.Space()
+	s := &Status{Bytes: space.Log, Free: space.Free}
+	if !space.Reported() {
+		s.Free = -1
+	}
+	w.took.AddTo(&s.Writes)
+	return s
+}
 
 // Problems returns what operators should know of the disk. full says that the disk has no room for new
 // locks, and fill how much the log has of what the disk is enough for.

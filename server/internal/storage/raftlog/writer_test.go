@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/histogram"
 	"github.com/stile-lock/stile/server/internal/core/quorum"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
@@ -108,8 +107,7 @@ func TestWritesAndReadsAreReported(t *testing.T) {
 		r.want("the log has shrunk", "written measured")
 		time.Sleep(checkEvery)
 		r.want("a check", "measured")
-		var writes histogram.Counts
-		r.AddWritesTo(&writes)
+		writes := r.Status().Writes
 		if writes.Count() != 5 || len(r.Problems(true, 0)) != 1 {
 			r.t.Errorf("%d writes are counted, and a full disk has the problems %q", writes.Count(), r.Problems(true, 0))
 		}

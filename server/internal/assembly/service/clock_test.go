@@ -1,10 +1,7 @@
-package node
+package service
 
 import (
-	"context"
-	"log/slog"
 	"net"
-	"os"
 	"testing"
 	"time"
 
@@ -13,22 +10,6 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
-
-// stateDir makes a state directory. Its removal is repeated, as a runtime that was closed
-// may still be storing an epoch there.
-func stateDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp(t.TempDir(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		for begin := time.Now(); os.RemoveAll(dir) != nil && time.Since(begin) < patience; {
-			time.Sleep(time.Millisecond)
-		}
-	})
-	return dir
-}
 
 // Tokens rise over two failures in a row, whichever node's clock is ahead: the first active node
 // fails, then its successor, and the first one restarts and reaches no other node.
@@ -50,21 +31,19 @@ func TestClocksThatDiffer(t *testing.T) {
 				dirs[id], listeners[id] = stateDir(t), l
 				list = append(list, contract.Peer{ID: uint8(id), Addr: l.Addr().String()})
 			}
-			start := func(id int) (h *Runtime, kill func()) {
+			start := func(id int) (h *Service, kill func()) {
 				t.Helper()
 				store, err := fencing.OpenStore(dirs[id])
 				if err != nil {
 					t.Fatal(err)
 				}
 				stores[id] = store
-				h = newRuntime(t, RuntimeConfig{
-					Config: with(func(c *config.Config) {
-						c.ForgetLocks()
-						c.PeerList, c.Self, c.Heartbeat, c.FailbackDelay = list, id, 100*time.Millisecond, config.FailbackManual
-					}),
-					Store: store, Wall: func() time.Time { return time.Now().Add(ahead[id]) },
-					Log: slog.New(slog.DiscardHandler), History: new(History),
+				cfg := with(func(c *config.Config) {
+					c.ForgetLocks()
+					c.StateDir = dirs[id]
+					c.PeerList, c.Self, c.Heartbeat, c.FailbackDelay = list, id, 100*time.Millisecond, config.FailbackManual
 				})
+				h = startWithClock(t, cfg, store, func() time.Time { return time.Now().Add(ahead[id]) })
 				if listeners[id] == nil { // the one before was closed with its node
 					if listeners[id], err = net.Listen("tcp", list[id].Addr); err != nil {
 						t.Fatal(err)
@@ -72,15 +51,12 @@ func TestClocksThatDiffer(t *testing.T) {
 				}
 				go h.Node().Serve(listeners[id])
 				return h, func() {
-					h.Close()
-					stop, cancel := context.WithCancel(context.Background())
-					cancel()
-					h.Node().Shutdown(stop)
+					h.Kill()
 					listeners[id] = nil
 					store.Close()
 				}
 			}
-			token := func(h *Runtime) uint64 {
+			token := func(h *Service) uint64 {
 				t.Helper()
 				for begin := time.Now(); h.Status().Role != contract.Active.String(); time.Sleep(5 * time.Millisecond) {
 					if time.Since(begin) > patience {

@@ -1,4 +1,4 @@
-package node_test
+package service
 
 import (
 	"bufio"
@@ -23,7 +23,7 @@ func TestAllocsOfAWholeNode(t *testing.T) {
 		t.Skip("a checked build allocates")
 	}
 	next := uint64(100_000_000) // nine digits all the time
-	n := node.New(node.Config{Config: node.With(), Tokens: func() (uint64, bool) { next++; return next, true }})
+	n := node.New(node.Config{Config: with(), Tokens: func() (uint64, bool) { next++; return next, true }})
 	defer n.Shutdown(context.Background())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -86,7 +86,7 @@ func TestAllocsOfANodeThatStoresItsTable(t *testing.T) {
 	if raceEnabled || invariants.Enabled {
 		t.Skip("a checked build allocates")
 	}
-	a := tcp(t, node.StartAlone(t))
+	a := tcp(t, startAlone(t))
 	a.nc.SetDeadline(time.Now().Add(time.Minute))
 	allocs := testing.AllocsPerRun(500, func() {
 		a.write("A some/key 0 30\n")
@@ -107,7 +107,7 @@ func TestAllocsOfACluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			// With one processor, the size of a batch does not depend on the machine.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-			l, rt := node.StartPair(t, mode)
+			l, active := startPair(t, mode)
 			a := tcp(t, l)
 			a.nc.SetDeadline(time.Now().Add(time.Minute))
 			a.write("A some/key 0 60\n")
@@ -118,7 +118,7 @@ func TestAllocsOfACluster(t *testing.T) {
 			round := func(changes int) (allocs, entries float64) {
 				const rounds = 20
 				a.line = bytes.Repeat(keep, changes)
-				before := lastEntry(t, mode, rt)
+				before := lastEntry(t, mode, active)
 				allocs = testing.AllocsPerRun(rounds, func() {
 					a.send()
 					for range changes {
@@ -127,7 +127,7 @@ func TestAllocsOfACluster(t *testing.T) {
 						}
 					}
 				})
-				return allocs, float64(lastEntry(t, mode, rt)-before) / (rounds + 1) // one round warms up
+				return allocs, float64(lastEntry(t, mode, active)-before) / (rounds + 1) // one round warms up
 			}
 			const batch = 2000
 			perEntry, _ := round(1)
@@ -140,12 +140,12 @@ func TestAllocsOfACluster(t *testing.T) {
 }
 
 // lastEntry returns the index of the last entry in the quorum log, 0 in other modes.
-func lastEntry(t *testing.T, mode contract.Durability, rt *node.Runtime) (index int) {
+func lastEntry(t *testing.T, mode contract.Durability, s *Service) (index int) {
 	t.Helper()
 	if mode != contract.Quorum {
 		return 0
 	}
-	if _, err := fmt.Sscanf(rt.Status().Position, "%d/%d", new(int), &index); err != nil {
+	if _, err := fmt.Sscanf(s.Status().Position, "%d/%d", new(int), &index); err != nil {
 		t.Fatal(err)
 	}
 	return index

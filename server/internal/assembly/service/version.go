@@ -1,4 +1,4 @@
-package node
+package service
 
 import (
 	"cmp"
@@ -14,9 +14,8 @@ func maxVersion(cfg *config.Config) int {
 	return min(cmp.Or(cfg.MaxClusterVersion, versions.Newest), versions.Newest)
 }
 
-// CheckVersion returns raftlog.ErrSettings if the settings don't allow the cluster version that the state
-// directory has.
-func CheckVersion(cfg *config.Config, stored int) error {
+// checkVersion returns raftlog.ErrSettings if the state directory has a cluster version that the settings don't allow.
+func checkVersion(cfg *config.Config, stored int) error {
 	if stored <= maxVersion(cfg) {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package node
+package service
 
 import (
 	"log/slog"
@@ -15,18 +15,18 @@ const (
 
 // warnOfHeldLocks tells the operator of a node that has stopped serving how to avoid the loss of its locks.
 // The loop must still run, because only the loop knows whether another node has taken over.
-func (rt *Runtime) warnOfHeldLocks() {
-	cfg := rt.loop.Settings()
+func (s *Service) warnOfHeldLocks() {
+	cfg := s.cfg
 	if cfg.Durability == contract.Quorum || cfg.Durability == contract.Disk {
 		return
 	}
-	held := rt.node.Status().Held
-	if held == 0 || rt.Status().Role != contract.Active.String() {
+	held := s.node.Status().Held
+	if held == 0 || s.Status().Role != contract.Active.String() {
 		return
 	}
 	hint := hintForSingleNode
 	if len(cfg.PeerList) > 1 {
 		hint = hintForCluster
 	}
-	rt.node.cfg.Log.Warn("stopping while locks are held", slog.Int("held", held), slog.String("hint", hint))
+	s.log.Warn("stopping while locks are held", slog.Int("held", held), slog.String("hint", hint))
 }

@@ -1,4 +1,4 @@
-package node
+package service
 
 import (
 	"bytes"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/settings/config"
-	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
@@ -56,31 +55,18 @@ func TestPeersThatAskForOtherSecrets(t *testing.T) {
 		list = append(list, contract.Peer{ID: uint8(id), Addr: l.Addr().String()})
 	}
 	var logs [2]lines
-	var hosts [2]*Runtime
+	var hosts [2]*Service
 	start := func(id int, clients [][]byte) {
-		store, err := fencing.OpenStore(stateDir(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		log := slog.New(slog.NewTextHandler(&logs[id], nil))
-		h := newRuntime(t, RuntimeConfig{
-			Config: with(func(c *config.Config) {
-				c.ForgetLocks()
-				c.PeerList, c.Self, c.FailureTimeout = list, id, 5*time.Second
-				c.Secrets, c.ClusterSecret = secrets.NewSet(clients...), secrets.NewSet([]byte("of the cluster"))
-			}),
-			Store: store, Wall: time.Now, Log: log, History: new(History),
+		cfg := with(func(c *config.Config) {
+			c.ForgetLocks()
+			c.StateDir = stateDir(t)
+			c.PeerList, c.Self, c.FailureTimeout = list, id, 5*time.Second
+			c.Secrets, c.ClusterSecret = secrets.NewSet(clients...), secrets.NewSet([]byte("of the cluster"))
 		})
-		hosts[id] = h
-		go h.Node().Serve(listeners[id])
-		t.Cleanup(func() {
-			h.Close()
-			h.Node().Shutdown(t.Context())
-			store.Close()
-		})
+		hosts[id] = startOn(t, cfg, listeners[id], slog.NewTextHandler(&logs[id], nil))
 	}
 	start(0, set("old"))
-	if hosts[0].PeerConnected() {
+	if hosts[0].loop.PeerConnected() {
 		t.Error("a peer that has not started has connected")
 	}
 	start(1, set("new"))
@@ -104,16 +90,16 @@ func TestPeersThatAskForOtherSecrets(t *testing.T) {
 		}
 	}
 	see("another secret")
-	if !hosts[0].PeerConnected() {
+	if !hosts[0].loop.PeerConnected() {
 		t.Error("no peer has connected")
 	}
-	hosts[0].node.cfg.Secrets.Replace(set("old", "new"))
+	hosts[0].cfg.Secrets.Replace(set("old", "new"))
 	see("")
-	hosts[1].node.cfg.Secrets.Replace(set("new", "newer"))
+	hosts[1].cfg.Secrets.Replace(set("new", "newer"))
 	see("")
-	hosts[0].node.cfg.Secrets.Replace(nil)
+	hosts[0].cfg.Secrets.Replace(nil)
 	see("another secret")
-	hosts[0].node.cfg.Secrets.Replace(set("newer"))
+	hosts[0].cfg.Secrets.Replace(set("newer"))
 	see("")
 	for id := range logs {
 		until("both are logged", func() bool { return logs[id].count(again) == 2 })

@@ -1,9 +1,6 @@
-package node
+package service
 
 import (
-	"context"
-	"log/slog"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -24,22 +21,12 @@ func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
 			}
 			defer func() { _ = store.Close() }()
 			var slow atomic.Int64
-			rc := RuntimeConfig{
-				Config: cfg, Addr: new(net.TCPAddr), Store: store, Log: slog.New(slog.DiscardHandler), History: new(History),
-				Wall: func() time.Time { return time.Now().Add(-time.Duration(slow.Load())) },
-			}
-			if mode == contract.Quorum {
-				rc.Quorum, err = OpenQuorumLog(cfg, rc.Log)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			rt := newRuntime(t, rc)
-			defer func() { _ = rt.Shutdown(context.Background()) }()
-			waitFor(t, "an epoch", func() bool { return rt.Epoch() > 0 })
+			s := startWithClock(t, cfg, store, func() time.Time { return time.Now().Add(-time.Duration(slow.Load())) })
+			defer s.Stop()
+			waitFor(t, "an epoch", func() bool { return s.loop.Epoch() > 0 })
 			for _, by := range []time.Duration{0, time.Hour, 57 * 365 * 24 * time.Hour, 0} {
 				slow.Store(int64(by))
-				problems := strings.Join(rt.Status().Problems, "\n")
+				problems := strings.Join(s.Status().Problems, "\n")
 				if strings.Contains(problems, "clock and epochs disagree") != (by > 0) {
 					t.Errorf("with a clock that is slow by %v the problems are %q", by, problems)
 				}
