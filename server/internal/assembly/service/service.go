@@ -30,6 +30,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // Host is what a node gets from the program that runs it. Only Log is required.
@@ -54,6 +55,7 @@ type Service struct {
 	node      *node.Node
 	loop      *clusterloop.Loop
 	forwarder *forward.Server
+	logStatus func() *raftlog.Status // nil outside quorum mode
 	history   node.History
 	stopHTTP  func(context.Context) error
 	forward   net.Listener // of --listen-forward; nil: there is none
@@ -177,7 +179,7 @@ func (s *Service) adminConfig(addr string, host Host) admin.Config {
 		History: &s.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Accounts: cfg.Accounts,
 		ClientSecrets: cfg.Secrets, RequireSecret: cfg.AdminRequireSecret, Replication: cfg.Replication,
 		Durability: cfg.Durability, Log: s.log, DroppedLogLines: host.DroppedLogLines,
-		FailedReloads: s.lastReload, TokensUsedUp: loop.TokensUsedUp, Disk: loop.LogStatus, HandOff: loop.HandOff,
+		FailedReloads: s.lastReload, TokensUsedUp: loop.TokensUsedUp, Disk: s.logStatus, HandOff: loop.HandOff,
 		ProxyProtocol: cfg.ProxyProtocol, Alive: loop.Alive, Responds: loop.Responds, Forwarder: s.forwarder,
 		Unreachable: func() string {
 			if loop.PeerConnected() { // something forwards to --listen

@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/access"
 )
 
@@ -35,39 +36,48 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 		}
 		s.atClose(func() { lc.Audit.Close(auditAtExit) })
 	}
-	return s.startWithFiles(lc, host.Memory)
+	err := s.startWithFiles(lc, host.Memory)
+	if err != nil || cfg.Self >= 0 {
+		return err
+	}
+	return s.awaitActive()
 }
 
-// startWithFiles opens the files of the node's mode, and starts the node. memory is that of Host.
+// startWithFiles opens the files of the node's mode, and starts the node with the driver of that mode. memory is that of Host.
 func (s *Service) startWithFiles(lc clusterloop.Config, memory int64) error {
 	cfg := s.cfg
-	isQuorum := cfg.Durability == contract.Quorum
-	if !isQuorum {
-		if err := refuseRaftLog(cfg.StateDir); err != nil {
-			return err
-		}
-	}
-	err := s.openTable(&lc)
-	if err == nil && isQuorum {
-		lc.RaftLog, err = openQuorumLog(cfg, s.log)
-	}
-	if err != nil {
-		return err
-	}
-	err = s.startNode(lc, memory)
-	if err != nil {
-		return err
-	}
-	if lc.Saved != nil && cfg.Durability != contract.Disk {
-		err = s.tableHome(lc.Store).Remove() // the locks are in memory now
+	home := tablefile.Home{StateDir: cfg.StateDir, Store: lc.Store, Logger: s.log}
+	if cfg.Durability != contract.Quorum {
+		err := refuseRaftLog(cfg.StateDir)
 		if err != nil {
 			return err
 		}
 	}
-	if cfg.Self < 0 {
-		return s.awaitActive()
+	if cfg.Durability == contract.Disk {
+		table, saved, err := home.Open(clusterloop.BootClock)
+		if err != nil {
+			return err
+		}
+		return s.startNode(lc, &clusterloop.Stored{Saved: saved, Table: table}, memory)
 	}
-	return nil
+	saved, err := s.readOldTable(home)
+	if err != nil {
+		return err
+	}
+	if cfg.Durability == contract.Quorum {
+		log, err := openQuorumLog(cfg, s.log)
+		if err != nil {
+			return err
+		}
+		driver := &clusterloop.Quorum{Log: log}
+		s.logStatus = driver.LogStatus
+		return s.startNode(lc, driver, memory)
+	}
+	err = s.startNode(lc, &clusterloop.Priority{Saved: saved}, memory)
+	if err != nil || saved == nil {
+		return err
+	}
+	return home.Remove() // the locks are in memory now
 }
 
 // awaitActive returns when a node without peers is active, which takes a saved epoch.

@@ -4,40 +4,30 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
-	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 )
 
-func (s *Service) tableHome(store *fencing.Store) tablefile.Home {
-	return tablefile.Home{StateDir: s.cfg.StateDir, Store: store, Logger: s.log}
-}
-
-// openTable opens the stored table of sync mode. Any other mode would make its files stale, so they are removed,
-// but no lock is dropped in silence.
-func (s *Service) openTable(lc *clusterloop.Config) (err error) {
-	home := s.tableHome(lc.Store)
-	if s.cfg.Durability == contract.Disk {
-		lc.Table, lc.Saved, err = home.Open(clusterloop.BootClock)
-		return err
-	}
+// readOldTable is for a node that stores no table, but may have run in sync mode before. The node would make those files
+// stale, so they have to go, but no lock is dropped in silence. The result is nil unless the files have locks. Otherwise the
+// caller removes the files when the node has the locks in its memory.
+func (s *Service) readOldTable(home tablefile.Home) (*cluster.Saved, error) {
 	saved, err := home.Read()
 	if saved == nil || err != nil {
-		return err
+		return nil, err
 	}
 	locks, err := tablefile.CountLocks(saved)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case locks == 0:
-		return home.Remove()
+		return nil, home.Remove()
 	case s.cfg.Durability == contract.Quorum:
-		return fmt.Errorf("%w: state directory %s has %d locks of sync mode, which this node would grant again: "+
+		return nil, fmt.Errorf("%w: state directory %s has %d locks of sync mode, which this node would grant again: "+
 			"remove --replication quorum, or run stiled --discard-log to give those locks up", raftlog.ErrSettings, s.cfg.StateDir, locks)
 	}
 	s.log.Warn("the stored locks are only in memory from now on", slog.Int("locks", locks), slog.String("replication", s.cfg.Replication))
-	lc.Saved = saved
-	return nil
+	return saved, nil
 }

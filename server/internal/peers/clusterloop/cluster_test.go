@@ -53,16 +53,17 @@ func sitesOf(t *testing.T, nodes int, mode contract.Durability) (sites []*site) 
 }
 
 func (s *site) start(t *testing.T) {
+	var driver Driver = new(Priority)
 	if s.cfg.Durability == contract.Quorum {
-		var err error
-		s.cfg.RaftLog, err = raftlog.Open(raftlog.Config{
+		log, err := raftlog.Open(raftlog.Config{
 			StateDir: s.cfg.StateDir, Peers: s.cfg.PeerList, Self: s.cfg.Self, Logger: s.cfg.Log, CheckVersion: func(int) error { return nil },
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
+		driver = &Quorum{Log: log}
 	}
-	s.Loop, s.told = start(t, s.cfg)
+	s.Loop, s.told = startWith(t, s.cfg, driver)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("node %d: %+v\n%s", s.Self(), s.Status(), s.logged)
@@ -119,8 +120,11 @@ func TestTheLifeOfACluster(t *testing.T) {
 			if status.Version != versions.Newest || status.Speaks != versions.Newest || peer.Speaks != versions.Newest || !second.PeerConnected() {
 				t.Errorf("the status is %+v", status)
 			}
-			if !slices.Contains(status.Problems, limitReached) || (second.LogStatus() != nil) != (mode == contract.Quorum) {
-				t.Errorf("the problems are %q, and the status of the log is %v", status.Problems, second.LogStatus())
+			if !slices.Contains(status.Problems, limitReached) {
+				t.Errorf("the problems are %q", status.Problems)
+			}
+			if mode == contract.Quorum && second.driver.(*Quorum).LogStatus().Writes.Count() == 0 {
+				t.Error("the status of the log has no writes")
 			}
 			if _, granted := second.NextToken(); granted || second.Epoch() != 0 || second.TokensUsedUp() {
 				t.Error("a standby has tokens")

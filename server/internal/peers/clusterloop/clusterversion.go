@@ -55,7 +55,7 @@ func (l *Loop) checkVersionsOfPeers() {
 	}
 	agreed := l.cfg.Store.Version() >= versions.Oldest
 	for peer, err := range l.links.wrongVersions {
-		getsTable := l.priority != nil && l.priority.ActiveReaches(peer)
+		getsTable := l.driver.activeReaches(peer)
 		if !agreed || getsTable {
 			l.fail(err.Error())
 		}

@@ -7,8 +7,10 @@
 //   - start.go: the settings, and how the parts are joined
 //   - loop.go: the loop, what is posted to it, and its end
 //   - standstill.go: whether the loop still runs
-//   - environment.go, quorum.go: what the member does through the loop
-//   - tablefile.go: the stored table of sync mode
+//   - environment.go: what every member does through the loop
+//   - driver.go: what the loop leaves to the driver of an algorithm
+//   - priority.go, tablefile.go: the driver of package cluster, and the stored table that sync mode adds to it
+//   - quorum.go: the driver of package quorum
 //   - links.go: the events of the links with the peers
 //   - settings.go: the settings that are compared in a handshake, and a handshake that fails after a reload
 //   - peeraddresses.go: the file with the peers' last IP addresses

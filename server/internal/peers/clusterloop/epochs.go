@@ -10,15 +10,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
-// StoreEpoch and TakeEpoch write in a goroutine, so that a slow disk does not delay heartbeats.
-func (env environment) StoreEpoch(e replication.Epoch) {
-	l := env.loop
-	go func() {
-		err := l.cfg.Store.Remember(context.Background(), fencing.Pair(e))
-		l.post(func(now time.Duration) { l.priority.StoredEpoch(now, e, err) })
-	}()
-}
-
+// TakeEpoch writes in a goroutine, so that a slow disk does not delay heartbeats.
 func (env environment) TakeEpoch(op uint64, above uint32, onlyFromClock bool) {
 	l := env.loop
 	go func() {

@@ -92,13 +92,8 @@ func (l *Loop) hostOf(id uint8) (host string, ok bool) {
 // PeerConnected reports whether a peer has ever connected to this node.
 func (l *Loop) PeerConnected() bool { return l.links.dialed.Load() }
 
-// KickAll tells the writers of the links and of the table that the log of changes has grown. It does not block.
-func (l *Loop) KickAll() {
-	l.member.KickAll()
-	if l.cfg.Table != nil {
-		l.cfg.Table.Kick()
-	}
-}
+// KickAll tells the writers of the links and of the stored table that the replication log has grown. It does not block.
+func (l *Loop) KickAll() { l.driver.kick() }
 
 // hello returns the first message of a new link.
 func (l *Loop) hello() (hello []byte) {
@@ -113,7 +108,7 @@ func (l *Loop) hello() (hello []byte) {
 func (l *Loop) nextFrame(id uint8, buf []byte) ([]byte, bool) {
 	frame, ok, overrun := l.member.Next(id, maxData, buf)
 	if overrun != 0 {
-		l.post(func(now time.Duration) { l.priority.Overrun(now, id, overrun) })
+		l.post(func(now time.Duration) { l.driver.overrun(now, id, overrun) })
 	}
 	return frame, ok
 }
@@ -186,9 +181,7 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 	link.release, link.speaks = e.Release, e.MaxVersion
 	l.noteWrongVersion(id, nil)
 	l.member.Introduce(id, e.MaxVersion)
-	if l.priority != nil {
-		l.priority.IntroduceStanding(id, e.Stores)
-	}
+	l.driver.introduce(e)
 	err := l.member.LinkUp(now, id, true, e.Gen, e.Hello)
 	if err != nil {
 		l.noteDialFailure(transport.Event{Peer: id, Incompatible: true, Err: &peererr.Error{ID: id, Addr: l.member.Addr(id), Err: err}})

@@ -8,12 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/core/quorum"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/peers/transport"
-	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
 // maxPosted is how many calls can wait for the loop before post blocks.
@@ -30,19 +27,15 @@ type Loop struct {
 	incarnation uint64
 
 	node    Node
+	member  contract.Member
+	driver  Driver // of the member
 	mesh    *transport.Mesh
-	writer  *raftlog.Writer // nil without a quorum
-	writers sync.WaitGroup  // the goroutines that write to the state directory
-
-	// The member, which is also one of the other two.
-	member   contract.Member
-	priority *cluster.Member
-	quorum   *quorum.Member
+	writers sync.WaitGroup // the goroutines that write to the state directory
 
 	posts     chan func(now time.Duration)
 	frames    chan func(now time.Duration) // of the stream; posts come first
 	wake      chan struct{}                // the member is to be called soon
-	stored    chan struct{}                // the table's files have made progress
+	soon      chan func(now time.Duration) // see passSoon
 	turn      sync.Mutex                   // held during each pass
 	queued    atomic.Int32                 // posts and frames that have not been passed yet
 	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
@@ -60,8 +53,6 @@ type Loop struct {
 	// As the node was last told. Only the loop uses them.
 	role      contract.Role
 	otherTerm replication.Epoch
-
-	kickedAt replication.Position // see tick
 }
 
 // run is the goroutine that calls the member. Others can take a turn in its place with tryPass.
@@ -69,7 +60,7 @@ func (l *Loop) run() {
 	defer close(l.ended)
 	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
 	defer ticker.Stop()
-	tick, stored := l.tick, l.passOnStored
+	tick := l.driver.tick
 	l.pass(tick)
 	for {
 		select {
@@ -84,8 +75,8 @@ func (l *Loop) run() {
 				l.passQueued(<-l.posts)
 			}
 			l.passQueued(f)
-		case <-l.stored:
-			l.pass(stored)
+		case f := <-l.soon:
+			l.pass(f)
 		case <-l.wake:
 			runtime.Gosched() // connections that have requests ready share the next entry of the log
 			l.pass(tick)
@@ -134,6 +125,19 @@ func (l *Loop) tryPass(f func(time.Duration)) bool {
 	return true
 }
 
+// passSoon is tryPass, but leaves f to the loop if it can't pass f now. It never blocks, because it drops f while an
+// earlier function waits. So f must always be the same function.
+func (l *Loop) passSoon(f func(time.Duration)) {
+	if l.tryPass(f) {
+		return
+	}
+	select {
+	case l.soon <- f:
+	default:
+	}
+}
+
+// passInTurn is pass for a caller that holds the mutex turn.
 func (l *Loop) passInTurn(f func(time.Duration)) {
 	now := l.cfg.Clock()
 	l.busySince.Store(int64(now))
@@ -142,8 +146,7 @@ func (l *Loop) passInTurn(f func(time.Duration)) {
 	l.node.Passed(l.member.LastLook())
 	l.passOnVersion()
 	l.checkVersionsOfPeers()
-	l.passOnSpace()
-	l.node.SetSplit(l.priority != nil && l.priority.MayBeSplit())
+	l.driver.passOn()
 	l.node.SetCutOff(l.member.CutOff())
 	if l.member.Role() != l.role {
 		l.passOnRole()

@@ -17,8 +17,6 @@ import (
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
-	"github.com/stile-lock/stile/server/internal/storage/raftlog"
-	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
@@ -26,10 +24,6 @@ import (
 type Config struct {
 	*config.Config
 	MaxVersion int // the highest cluster version that the node speaks
-
-	RaftLog *raftlog.Log      // only with contract.Quorum
-	Table   *tablefile.Writer // only with contract.Disk
-	Saved   *cluster.Saved    // the table to start with; nil: there is none
 
 	Addr  net.Addr // that the node listens on
 	Store *fencing.Store
@@ -77,15 +71,16 @@ type Node interface {
 	Problems() []string
 }
 
-// New returns a loop that does nothing before Start.
-func New(cfg Config) *Loop {
+// New returns a loop that does nothing before Start. The driver must be the one for the durability of the settings.
+func New(cfg Config, driver Driver) *Loop {
 	if cfg.Clock == nil {
 		cfg.Clock = clock
 	}
 	cfg.Config = new(*cfg.Config) // some settings are changed below
 	l := &Loop{
-		cfg: cfg, incarnation: rand.Uint64() | 1,
-		posts: make(chan func(time.Duration), maxPosted), frames: make(chan func(time.Duration)), wake: make(chan struct{}, 1), stored: make(chan struct{}, 1),
+		cfg: cfg, driver: driver, incarnation: rand.Uint64() | 1,
+		posts: make(chan func(time.Duration), maxPosted), frames: make(chan func(time.Duration)),
+		wake: make(chan struct{}, 1), soon: make(chan func(time.Duration), 1),
 		mayEnd: make(chan struct{}), quit: make(chan struct{}), ended: make(chan struct{}), failed: make(chan error, 1),
 	}
 	if cfg.Self < 0 {
@@ -120,23 +115,17 @@ func (l *Loop) Mesh() *transport.Mesh { return l.mesh }
 func (l *Loop) Start(node Node) error {
 	l.node = node
 	now := l.cfg.Clock()
-	env := environment{Mesh: l.mesh, Node: node, loop: l}
-	if l.cfg.Durability == contract.Quorum {
-		l.startQuorum(env, now)
-		l.member = l.quorum
-	} else {
-		err := l.startPriority(env, now)
-		if err != nil {
-			l.mesh.Close()
-			return err
-		}
-		l.member = l.priority
+	member, err := l.driver.newMember(environment{Mesh: l.mesh, Node: node, loop: l}, now)
+	if err != nil {
+		l.mesh.Close()
+		return err
 	}
+	l.member = member
 	l.passOnVersion()
 	l.member.Tick(now)
 	node.Passed(l.member.LastLook())
 	l.passOnRole()
-	l.startTableWriter()
+	l.writers.Go(l.driver.writeFiles)
 	go l.run()
 	return nil
 }

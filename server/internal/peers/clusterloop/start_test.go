@@ -132,8 +132,10 @@ func configOf(t *testing.T, peers contract.List) Config {
 	}
 }
 
-func start(t *testing.T, cfg Config) (*Loop, *emptyNode) {
-	l := New(cfg)
+func start(t *testing.T, cfg Config) (*Loop, *emptyNode) { return startWith(t, cfg, new(Priority)) }
+
+func startWith(t *testing.T, cfg Config, driver Driver) (*Loop, *emptyNode) {
+	l := New(cfg, driver)
 	n := &emptyNode{began: time.Now()}
 	n.shard = n.NewShard(0)
 	if !l.Alone() {

@@ -34,14 +34,10 @@ func (l *Loop) status() contract.Status {
 // problems returns those that the member does not know of.
 func (l *Loop) problems(knownEpoch uint32) []string {
 	all := l.node.Problems()
-	if problem := l.cfg.Audit.Problem(); problem != "" {
-		all = append(all, problem)
+	ofAudit := l.cfg.Audit.Problem()
+	if ofAudit != "" {
+		all = append(all, ofAudit)
 	}
-	if l.writer != nil {
-		all = append(all, l.writer.Problems(l.quorum.ShortOfSpace(), l.quorum.Fill())...)
-	}
-	if l.cfg.Table != nil {
-		all = append(all, l.cfg.Table.Problems()...)
-	}
+	all = append(all, l.driver.problems()...)
 	return append(all, l.clockProblems(knownEpoch)...)
 }

@@ -3,7 +3,9 @@ package clusterloop
 import (
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/contract"
+	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 )
 
 // peerWait is cluster.Config.PeerWait. It equals the default lease.
@@ -12,59 +14,59 @@ const peerWait = 30 * time.Second
 // BootClock is the default of Config.Clock. On Linux it is the same for all processes of a boot.
 func BootClock() time.Duration { return clock() }
 
-// startPriority makes the member of a node that decides without a majority.
-func (l *Loop) startPriority(env environment, now time.Duration) error {
-	cfg, table := l.memberConfig(), l.cfg.Table
-	if table != nil {
-		cfg.Disk, cfg.PeerWait = table, peerWait
-	}
-	l.priority = cluster.New(cfg, env, env, now)
-	if table != nil {
-		table.Attach(l.node, table.Kick)
-	}
-	if l.cfg.Saved == nil {
-		return nil
-	}
-	return l.priority.Restore(l.cfg.Saved, l.cfg.Clock)
+// Stored is the driver of sync mode. It adds the stored table to [Priority].
+type Stored struct {
+	Priority
+	Table *tablefile.Writer
+
+	kickedAt replication.Position // the member's position when tick last kicked the table's writer
 }
 
-// startTableWriter comes when the loop is about to run.
-func (l *Loop) startTableWriter() {
-	if l.cfg.Table != nil {
-		l.writers.Go(func() { l.cfg.Table.Run(l.ended, l.noteStored) })
-	}
+func (d *Stored) newMember(env environment, now time.Duration) (contract.Member, error) {
+	cfg := env.loop.memberConfig()
+	cfg.Disk, cfg.PeerWait = d.Table, peerWait
+	d.Table.Attach(env.Node, d.Table.Kick)
+	return d.newMemberWith(cfg, env, now)
 }
 
-// noteStored tells the member of the state of the table's files. It does not wait for the loop.
-func (l *Loop) noteStored() {
-	if l.tryPass(l.passOnStored) {
-		return
-	}
-	select {
-	case l.stored <- struct{}{}:
-	default:
-	}
+// writeFiles reports each progress of the files to the member, but never waits for the loop.
+func (d *Stored) writeFiles() {
+	report := d.reportFiles
+	d.Table.Run(d.loop.ended, func() { d.loop.passSoon(report) })
 }
 
-func (l *Loop) passOnStored(now time.Duration) { l.priority.Stored(now, l.cfg.Table.State(now)) }
+func (d *Stored) reportFiles(now time.Duration) { d.member.Stored(now, d.Table.State(now)) }
 
-// tick lets time pass for the member. A standby's changes are written at this pace.
-func (l *Loop) tick(now time.Duration) {
-	if l.cfg.Table != nil {
-		l.passOnStored(now)
-		if at := l.priority.Position(); at != l.kickedAt {
-			l.kickedAt = at
-			l.cfg.Table.Kick()
-		}
+func (d *Stored) kick() {
+	d.member.KickAll()
+	d.Table.Kick()
+}
+
+// Write is Loop.KickAll for a caller whose answer waits for the write. The caller may have to do that write itself.
+func (d *Stored) Write() {
+	d.member.KickAll()
+	d.Table.WriteNow()
+}
+
+// tick also has the changes of a standby written, because no client kicks the writer of a standby.
+func (d *Stored) tick(now time.Duration) {
+	d.reportFiles(now)
+	position := d.member.Position()
+	if position != d.kickedAt {
+		d.kickedAt = position
+		d.Table.Kick()
 	}
-	l.member.Tick(now)
+	d.member.Tick(now)
 }
 
-// Flush asks for a flush of the stored table, because an answer waits for it. It does not block.
-func (l *Loop) Flush() { l.cfg.Table.Flush() }
-
-// Write is KickAll for a caller that may wait for the disk, because an answer waits for the write.
-func (l *Loop) Write() {
-	l.member.KickAll()
-	l.cfg.Table.WriteNow()
+// passOn has new locks refused while there is no disk space for them.
+func (d *Stored) passOn() {
+	if d.member.LacksSpace() {
+		d.loop.node.SetDiskFull(true, d.Table.Filler())
+	} else {
+		d.loop.node.SetDiskFull(false, "")
+	}
+	d.Priority.passOn()
 }
+
+func (d *Stored) problems() []string { return d.Table.Problems() }
