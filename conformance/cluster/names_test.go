@@ -378,6 +378,11 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 
 var jsonTag = regexp.MustCompile(`json:"(\w+)`)
 
+func isModule(path string) bool {
+	_, err := os.Stat(filepath.Join(path, "go.mod"))
+	return err == nil
+}
+
 // Some fields appear only during a fault or a handoff, so the sources are compared too.
 func TestUpgradeKeepsRareFields(t *testing.T) {
 	t.Parallel()
@@ -386,6 +391,9 @@ func TestUpgradeKeepsRareFields(t *testing.T) {
 		// The command stile passes on the server's documents, so a field of either module may serve both.
 		for module, group := range map[string]string{"server": "node", "tools": "node", "conformance": "suite"} {
 			ok(t, filepath.WalkDir(filepath.Join(root, module), func(path string, _ os.DirEntry, err error) error {
+				if path != filepath.Join(root, module) && isModule(path) {
+					return filepath.SkipDir // the modules inside these have only tests and packaging
+				}
 				if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 					return err
 				}
