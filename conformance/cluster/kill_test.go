@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/conformance/cluster/history"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/internal/cluster/history"
 )
 
 // tooLong is a generous limit for a failover. stile-failover checks the real

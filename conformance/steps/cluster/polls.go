@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/conformance/cluster/history"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/internal/cluster/history"
 	"github.com/stile-lock/stile/conformance/internal/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"

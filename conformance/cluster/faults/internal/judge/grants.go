@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/history"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/internal/cluster/history"
 )
 
 func (c *checker) checkGrants() {
