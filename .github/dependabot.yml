@@ -15,7 +15,6 @@ updates:
       - /client/examples
       - /client/stilecron
       - /conformance
-      - /conformance/cluster/faults
       - /features
       - /protocol
       - /server

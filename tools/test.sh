@@ -17,15 +17,15 @@ done
 # The longest is first, or it would run on alone. Its last tests start many programs, so the last
 # packages are those that depend least on time.
 together=(
-  ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/internal/mutants/cluster
-  ./conformance/cluster/procedures ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual
+  ./tools/cmd/stile ./conformance/testee ./server/e2e/goclient ./client/stilecron ./conformance/internal/mutants/cluster
+  ./server/e2e/procedures ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual
   ./tools/bench/cmd/... ./tools/bench/internal/workload ./tools/bench/internal/relay ./tools/bench/internal/speed
   ./tools/cmd/stile/shelldoc ./conformance/internal/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
 # It also has the rest of these folders, which test our own tools and not the product.
 tooling=(./conformance/... ./tools/bench/... ./tools/internal/fake ./tools/internal/load ./protocol/internal/gencodes ./protocol/internal/genvectors)
 # Each of these depends on time and can use up two processors, so it runs alone. The tier slow is alone and together.
-alone=(./conformance/cluster ./tools/browser)
+alone=(./server/e2e/cluster ./tools/browser)
 # The tier machinery tests the suite and the simulator. It runs on virtual time, and so only computes.
 machinery=(./conformance/internal/mutants/client ./conformance/internal/mutants/server)
 # It also has these tests of the simulator, and its longest scripts, which the tier quick leaves out.
@@ -36,7 +36,7 @@ quick=(./server/internal/serving/node ./server/internal/sim ./client ./conforman
 # make test-all runs it in parts, each of which starts when its client is built.
 certify=./conformance/certify
 # It needs the clients of all languages, so make test-all runs it after they are built.
-faults=./conformance/cluster/faults
+faults=./server/e2e/faults
 
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 
@@ -96,7 +96,7 @@ case $tier in alone | together | slow | all | "$certify")
   go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile
   # With the commit in the binary, go vet would analyze the standard library again after each commit.
   [ "$tier" = "$certify" ] || go build -buildvcs=false -o "$TEST_PROGRAMS/" ./tools/cmd/stilevet
-  # server/e2e and conformance/cluster want a node that is built as they are, and look for it under these flags.
+  # The tests in server/e2e want a node that is built as they are, and look for it under these flags.
   for flags in -race '-tags invariants'; do
     # shellcheck disable=SC2086 # one or two words
     [[ " $* " != *" $flags "* ]] || go build $flags -o "$TEST_PROGRAMS/$flags/" ./server/cmd/stiled

@@ -7,7 +7,7 @@ import (
 
 // Only a release's own programs can write the files that later releases must read.
 func TestEachReleaseHasItsData(t *testing.T) {
-	const stored, certificate = "cluster/testdata/stored/", "cmd/stile-conformance/testdata/certificate-"
+	const stored, certificate = "server/e2e/cluster/testdata/stored/", "conformance/cmd/stile-conformance/testdata/certificate-"
 	for _, data := range []struct{ since, prefix, suffix string }{
 		{"37bce33", stored, "-lone"},
 		{"aa8c2a8", stored, "-quorum"},
@@ -29,8 +29,8 @@ func TestEachReleaseHasItsData(t *testing.T) {
 
 func wantData(t *testing.T, commit, path string) {
 	t.Helper()
-	_, err := os.Stat("../" + path)
+	_, err := os.Stat("../../" + path)
 	if err != nil {
-		t.Errorf("release %s lacks conformance/%s. Run: python3 conformance/releases/record.py %[1]s", commit, path)
+		t.Errorf("release %s lacks %s. Run: python3 conformance/releases/record.py %[1]s", commit, path)
 	}
 }

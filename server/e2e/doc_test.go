@@ -37,6 +37,13 @@
 //   - hostile_test.go: random and mutated input, and no descriptors left
 //   - vanish_test.go: a machine that vanishes without a word
 //
+// The packages below this one test more of stiled:
+//
+//   - cluster: clusters, the HTTP API, upgrades, and the stored directories of each release
+//   - goclient: a node with the Go client
+//   - procedures: the manual's steps that change a cluster
+//   - faults: faults that are drawn from a seed, with the clients of all languages
+//
 // What a scenario in features/server checks is not repeated here.
 //
 // Nothing here needs luck with time: "not before" is exact, "at the latest"

@@ -1,3 +1,0 @@
-// Package realnode tests the real stiled with the real Go client, over TCP on
-// loopback.
-package realnode
