@@ -81,7 +81,7 @@ func (s *Sim) faultFull() {
 		s.faultCrowdedVolumes()
 		return
 	}
-	if p.stores && full == &p.admit.DiskFull {
+	if p.stores() && full == &p.admit.DiskFull {
 		until := s.now + s.between(200*time.Millisecond, 3*time.Second)
 		p.n.disk.fill(s.rng.Int64N(1000*s.plan.unit), until)
 		s.disturbFor(p.n.id, until+time.Second, false)

@@ -92,7 +92,7 @@ func (s *Sim) mixed() bool {
 func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
 	d := &f.debt
 	switch {
-	case !p.stores:
+	case !p.stores():
 		cause = notUpgraded // a removed node may come back with its old release
 	case s.splitNodes != 0 && (f.rivalled || f.crowded) && !d.released && p.hasMerged:
 		cause = splitBrain // the merge has given its place to a holder of the other side
@@ -205,7 +205,7 @@ func (s *Sim) noteReunion() {
 	}
 	for _, n := range s.nodes {
 		q := n.proc
-		follows := q != nil && !q.diverged && q.position().Term == active.proc.term.epoch && (!q.stores || q.store.idle())
+		follows := q != nil && !q.diverged && q.position().Term == active.proc.term.epoch && (!q.stores() || q.store.idle())
 		ofTheLoser := q != nil && active.proc.term.epoch.Less(q.position().Term)
 		if ofTheLoser || (s.splitNodes&(1<<n.id) != 0 && !follows) {
 			return

@@ -481,7 +481,7 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 			s.fail("n%d answers #%d, and is not active", p.n.id, h.r.id)
 		case protocol.OpAcquire:
 			// A grant of its term whose answer had to wait for earlier ones.
-			if p.diverged && p.sync {
+			if p.diverged && p.durability.IsSync() {
 				s.fail("n%d tells of a grant, #%d, of a table that it has given up", p.n.id, h.r.id)
 			}
 			s.count("grants answered after the term")

@@ -145,7 +145,7 @@ func (s *Sim) renewDebts(p *process, table map[uint64]copyOf) {
 // checkStored fails if an answer leaves before the node has flushed its change, or has written it in the case of a release
 // (sync-mode.md 1).
 func (s *Sim) checkStored(p *process, h *heldAnswer) {
-	if !p.stores || h.a.term == 0 || h.pos == 0 {
+	if !p.stores() || h.a.term == 0 || h.pos == 0 {
 		return
 	}
 	switch {

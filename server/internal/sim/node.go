@@ -63,7 +63,8 @@ type process struct {
 	begun       Time
 	origin      Time // of its clock
 
-	peers contract.List
+	peers      contract.List
+	durability contract.Durability
 
 	incompatible bool // it can have links only with other incompatible ones
 	dead, done   bool
@@ -98,9 +99,7 @@ type process struct {
 
 // syncMode is what a process has only in sync mode.
 type syncMode struct {
-	sync   bool // its answers wait for standbys
-	stores bool // its table
-	store  store
+	store store
 
 	// For the checks.
 	contacts          contacts
@@ -113,8 +112,8 @@ type syncMode struct {
 // initSync chooses the release of the process. It returns the stored table, or nil if that release stores none.
 func (p *process) initSync(cfg *cluster.Config) *cluster.Saved {
 	n := p.n
-	cfg.Sync = p.sync
-	if !p.stores {
+	cfg.Sync = p.durability.IsSync()
+	if !p.stores() {
 		return nil
 	}
 	if n.bootOrigin == nil {
@@ -139,8 +138,7 @@ func (n *node) start() {
 	n.old = n.old && !(s.plan.upgrading && n.starts > 1 && s.chance(0.5))
 	p.speaks = n.speaks()
 	n.storesNothing = n.storesNothing && !(n.starts > 1 && !s.plan.scripted && s.chance(0.6))
-	p.stores = s.plan.sync && !n.storesNothing
-	p.sync = p.stores || (s.plan.sync && s.plan.oldSync)
+	p.durability = n.durability()
 	p.initAdmission()
 	p.initTable()
 	cfg := cluster.Config{
@@ -166,7 +164,7 @@ func (n *node) start() {
 		p.priority = cluster.New(cfg, p, p, p.clock())
 		p.member = p.priority
 	}
-	if p.stores {
+	if p.stores() {
 		p.n.must(p.priority.Restore(saved, p.clock))
 		s.noteRestored(p)
 		p.store.kick()
@@ -177,6 +175,22 @@ func (n *node) start() {
 	p.passed()
 	p.tick()
 }
+
+// durability is that of the next process of the node. A release that stores no table may have no sync mode either.
+func (n *node) durability() contract.Durability {
+	switch plan := &n.s.plan; {
+	case plan.quorum:
+		return contract.Quorum
+	case plan.sync && !n.storesNothing:
+		return contract.Disk
+	case plan.sync && plan.oldSync:
+		return contract.Standbys
+	}
+	return contract.Memory
+}
+
+// stores reports whether the process stores its table as sync mode does.
+func (p *process) stores() bool { return p.durability == contract.Disk }
 
 func (n *node) speaks() int {
 	if n.old {
@@ -211,10 +225,10 @@ func (p *process) deliver(f func()) {
 	}
 }
 
-// passed is due after each call of the member, as in node.Runtime.pass.
+// passed is due after each call of the member. It passes on what package clusterloop tells a real node then.
 func (p *process) passed() {
 	p.noteVersion()
-	if p.stores {
+	if p.stores() {
 		p.store.noteChanges()
 		p.admit.DiskFull.Store(p.priority.LacksSpace())
 	}
@@ -230,7 +244,7 @@ func (p *process) tick() {
 		return
 	}
 	p.s.after(heartbeat/4-p.s.between(0, 5*time.Millisecond), p.tick)
-	if p.stores {
+	if p.stores() {
 		p.store.report()
 	}
 	p.member.Tick(p.clock())
@@ -325,7 +339,7 @@ func (p *process) end(why string, lost func() bool) {
 	s := p.s
 	s.logf("n%d: process ends: %s", p.n.id, why)
 	s.shake(p.n.id)
-	if p.stores {
+	if p.stores() {
 		p.store.interrupt()
 		s.noteLastTable(p)
 	}
@@ -527,7 +541,7 @@ func (p *process) Done() {
 	}
 	p.s.after(p.s.between(0, endsWithin), func() {
 		p.deliver(func() {
-			if p.stores {
+			if p.stores() {
 				p.store.close()
 			}
 			p.end("it has handed over", func() bool { return false })

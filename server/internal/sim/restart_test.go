@@ -56,7 +56,7 @@ func (n *node) leaseLeft(token uint64) Time { return n.proc.grants()[token].unti
 
 func (n *node) hasProblem(text string) bool {
 	all := n.status().Problems
-	if n.proc.stores {
+	if n.proc.stores() {
 		all = append(all, n.proc.store.file.Problems()...)
 	}
 	return slices.ContainsFunc(all, func(problem string) bool { return strings.Contains(problem, text) })

@@ -73,7 +73,7 @@ func (s *Sim) lacksService() string {
 		switch {
 		case n.proc.mode != contract.Serve:
 			return address(n.id) + " is active, in mode " + n.proc.mode.String()
-		case n.proc.sync && len(n.proc.peers) > 1 && len(s.statusOf(n.proc).InSync) == 0:
+		case n.proc.durability.IsSync() && len(n.proc.peers) > 1 && len(s.statusOf(n.proc).InSync) == 0:
 			return "nobody is in sync with " + address(n.id)
 		}
 		return ""
@@ -89,7 +89,7 @@ func (s *Sim) well() bool {
 		if p == nil || p.paused || p.stopping || len(n.disk.pending) > 0 || n.disk.logHangs > s.now || s.plan.quorum && p.quorum.Engine().InDoubt || s.statusOf(p).CannotPersist {
 			return false // with a disk that fails, or is slow, no standby can follow a new epoch
 		}
-		if (p.stores && !n.disk.tableWorks()) || s.now < n.delay.until {
+		if (p.stores() && !n.disk.tableWorks()) || s.now < n.delay.until {
 			return false
 		}
 		for _, o := range nodes {

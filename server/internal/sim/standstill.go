@@ -77,7 +77,7 @@ func (s *Sim) noteLink(l *link) {
 func (p *process) healthy() bool {
 	s, d := p.s, &p.n.disk
 	diskWorks := s.now >= max(d.badUntil, d.slowUntil) && len(d.pending) == 0 && !p.member.Status().CannotPersist
-	diskWorks = diskWorks && (!p.stores || d.tableWorks())
+	diskWorks = diskWorks && (!p.stores() || d.tableWorks())
 	hasTable := func(n *node) bool { return n.proc.position() != replication.Position{} }
 	lacksTable := !hasTable(p.n) && slices.ContainsFunc(s.alive(), func(n *node) bool { return hasTable(n) && n.lossUntil > s.now })
 	return diskWorks && !lacksTable && !p.paused && !p.stopping && p.n.lossUntil <= s.now

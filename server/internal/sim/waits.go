@@ -56,9 +56,9 @@ func (s *Sim) missesAPeer(p *process) bool {
 // mayAwaitPeers reports whether the process may still wait for a peer that is missing, or that has a later table and can't
 // become active with it.
 func (s *Sim) mayAwaitPeers(p *process) bool {
-	if !p.stores {
+	if !p.stores() {
 		// It can't be told that a peer waits, and gives that peer its turn.
-		return slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.stores && s.mayAwaitPeers(n.proc) })
+		return slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.stores() && s.mayAwaitPeers(n.proc) })
 	}
 	missing := s.missesAPeer(p) || slices.ContainsFunc(s.alive(), func(n *node) bool {
 		q := n.proc

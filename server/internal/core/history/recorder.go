@@ -3,13 +3,14 @@ package history
 import (
 	"sync/atomic"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
 // Config is what the recorders of a node share.
 type Config struct {
-	// Quorum: a change of the active node counts only when it is committed.
-	Quorum bool
+	// Durability is that of the node. With Quorum, a change of the active node counts only when it is committed.
+	Durability contract.Durability
 	// Audit is called with each grant that this node has ended, once that counts. It must not keep the
 	// key. It is nil without an audit log.
 	Audit func(key []byte, g Grant)
@@ -77,7 +78,7 @@ func (r *Recorder) ended(e *locktable.Ending) {
 	u.set(e)
 	u.hash = e.Hash
 	switch {
-	case !r.cfg.Quorum:
+	case r.cfg.Durability != contract.Quorum:
 		merges := r.shard.Standby() && !e.Copied
 		u.Uncertain = merges || r.cfg.uncertain(e)
 	case !r.shard.Standby(): // a standby applies only what is committed

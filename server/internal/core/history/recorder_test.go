@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -25,7 +26,7 @@ func newRecording(t testing.TB) *recording {
 		DefaultLease: time.Minute, MaxLease: time.Minute, MaxFinished: 16, MaxWaitersPerKey: 16, Record: true,
 		NextToken: func() (uint64, bool) { r.token++; return r.token, true },
 	})
-	r.Watch(r.shard, &Config{Quorum: true, Audit: func(key []byte, g Grant) {
+	r.Watch(r.shard, &Config{Durability: contract.Quorum, Audit: func(key []byte, g Grant) {
 		if string(key) != g.Value {
 			t.Errorf("the grant of %s is audited as that of %s", g.Value, key)
 		}

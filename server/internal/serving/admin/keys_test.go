@@ -265,7 +265,7 @@ func TestBreakGoesOn(t *testing.T) {
 			Config: settings(t),
 			Tokens: func() (uint64, bool) { last++; return last, true },
 			Cluster: &node.Cluster{
-				Sync: true, HoldFor: time.Second, Kick: func() {},
+				Durability: contract.Standbys, HoldFor: time.Second, Kick: func() {},
 				Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour,
 			},
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/history"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
@@ -89,7 +90,7 @@ func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code
 	if c.arrival != direct && code == sh.admit.Refusal() && c.refusedAgain(key) {
 		c.shut() // behind the same address, another node may serve
 	}
-	awaitsCommit := sh.n.history.Quorum && sh.log != nil && tellsOfTable(code)
+	awaitsCommit := sh.n.durability == contract.Quorum && sh.log != nil && tellsOfTable(code)
 	if awaitsCommit && sh.n.cfg.Audit.Wants(key) {
 		sh.refusals = append(sh.refusals, uncommittedRefusal{c.entryOf(op, code), bytes.Clone(key), sh.pos})
 	} else {
@@ -120,7 +121,7 @@ func (sh *shard) recordWaiting() {
 
 // recordCommitted does that for all shards with events that wait.
 func (n *Node) recordCommitted() {
-	if !n.history.Quorum {
+	if n.durability != contract.Quorum {
 		return
 	}
 	for marked := n.unrecorded.Swap(0); marked != 0; marked &= marked - 1 {
@@ -153,7 +154,7 @@ func (n *Node) auditHeld(ctx context.Context) {
 		}
 		var all []held
 		sh.mu.Lock()
-		now, uncommitted := n.now(), n.history.Quorum && sh.pos > n.commits.position()
+		now, uncommitted := n.now(), n.durability == contract.Quorum && sh.pos > n.commits.position()
 		uncertain := sh.table.Standby() || uncommitted || n.history.Split()
 		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
 			for _, h := range sh.table.Holders(k.Key, k.Holders) {

@@ -61,7 +61,11 @@ func summary(l audit.Line) string {
 }
 
 func activeCluster(quorum bool) *Cluster {
-	return &Cluster{Sync: quorum, Quorum: quorum, HoldFor: time.Second, Kick: func() {}, Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour}
+	c := &Cluster{HoldFor: time.Second, Kick: func() {}, Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour}
+	if quorum {
+		c.Durability = contract.Quorum
+	}
+	return c
 }
 
 func expectLines(t *testing.T, what string, got []string, want ...string) {

@@ -57,10 +57,10 @@ func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by strin
 	log, pos := sh.log, sh.pos
 	sh.unlock()
 	t.flush()
-	if err != nil || !n.sync {
+	if err != nil || !n.durability.AnswersWait() {
 		return b, err
 	}
-	if !n.commits.waitFor(ctx, pos) {
+	if !n.awaitCommit(ctx, pos) {
 		return b, ErrUncertain
 	}
 	// A node that is no longer active counts everything as committed.

@@ -19,8 +19,13 @@ import (
 // place of standbys that have the log.
 func clusterNode(t *testing.T) (n *Node, log *replication.Log) {
 	t.Helper()
+	return activeNode(t, contract.Standbys)
+}
+
+func activeNode(t *testing.T, durability contract.Durability) (n *Node, log *replication.Log) {
+	t.Helper()
 	n = aloneNode(t, Config{Cluster: &Cluster{
-		Sync: true, HoldFor: 2 * time.Second, Kick: func() {},
+		Durability: durability, HoldFor: 2 * time.Second, Kick: func() {}, Flush: func() {}, Write: func() {},
 		Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour,
 	}})
 	log = replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
@@ -187,9 +192,9 @@ func TestShutdownAwaitsTheUndoOfUnsentGrants(t *testing.T) {
 // With a stored table, only the answer to a release leaves before the flush, and only the others ask for one.
 func TestReleaseNeedsNoFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, log := clusterNode(t)
+		n, log := activeNode(t, contract.Disk)
 		var flushes atomic.Int32
-		n.commits.flush = func() { flushes.Add(1) }
+		n.cfg.Cluster.Flush = func() { flushes.Add(1) }
 		n.Table().Written(log.Pos())
 		c := talkTo(t, n)
 		check := func(waits bool, wantFlushes int32) {
@@ -231,8 +236,7 @@ func (c halfClosed) Read(b []byte) (int, error) { return c.lines.Read(b) }
 func TestHalfClosedClientGetsAFreeKey(t *testing.T) {
 	for stall, want := range map[time.Duration]string{1200 * time.Millisecond: "A k 1 30\n", halfClosedFor + time.Second: ""} {
 		synctest.Test(t, func(t *testing.T) {
-			n, log := clusterNode(t)
-			n.commits.flush = func() {}
+			n, log := activeNode(t, contract.Disk)
 			ours, theirs := net.Pipe()
 			defer func() { _ = ours.Close() }()
 			n.ServeConn(halfClosed{theirs, strings.NewReader("A k 0 30\n")})

@@ -108,7 +108,7 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 	n := c.n
 	c.turn.end()
 	batch := connlimit.Batch{First: first, Unhandled: len(c.in.lines.Rest()), Authorized: c.authorized.Load()}
-	batch.Contended = n.sync && (len(n.turn) == 0 || n.congested())
+	batch.Contended = n.durability.AnswersWait() && (len(n.turn) == 0 || n.congested())
 	batch.AwaitsCommit = batch.Contended && c.out.awaitsCommit()
 	turns := c.limits.TurnsFor(now, batch)
 	if !first && !turns.OfNode && n.cfg.Cluster != nil {
@@ -126,7 +126,7 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 		c.wait(locktable.Never, n.turn)
 		c.turn.ofNode = n.turn
 		for progressed := n.commits.progressed.next(); n.congested(); progressed = n.commits.progressed.next() {
-			n.commits.hurry()
+			n.hurry()
 			c.wait(locktable.Never, progressed)
 		}
 	}

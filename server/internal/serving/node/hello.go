@@ -8,6 +8,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/accounts"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // identity is who the client of a connection is. The reader sets it, and any goroutine may read it.
@@ -62,7 +63,7 @@ func (c *conn) profiles() string {
 	switch cluster := c.n.cfg.Cluster; {
 	case cluster == nil || cluster.Alone:
 		profiles = Profiles
-	case cluster.Quorum:
+	case cluster.Durability == contract.Quorum:
 		profiles = QuorumProfiles
 	default:
 		profiles = ClusterProfiles

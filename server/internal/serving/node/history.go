@@ -14,7 +14,7 @@ import (
 
 // configureHistory is called before the shards are made.
 func (n *Node) configureHistory() {
-	n.history.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
+	n.history.Durability = n.durability
 	n.history.NoHistory = n.cfg.History == "off"
 	if n.cfg.Audit != nil {
 		n.history.Audit = n.auditEnd
@@ -50,7 +50,7 @@ func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, 
 	for _, f := range all[:min(most, len(all))] {
 		e := entryOf(&f.Grant, wall)
 		line := e.Line(f.key)
-		line.Approximate = n.sync && f.Copied && f.Until < readsLogUntil
+		line.Approximate = n.durability.AnswersWait() && f.Copied && f.Until < readsLogUntil
 		lines = append(lines, line)
 	}
 	return lines, len(all) > most

@@ -331,7 +331,7 @@ func TestBreak(t *testing.T) {
 func TestBreakWaitsForStandbys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{Cluster: &Cluster{
-			Sync: true, HoldFor: time.Second, Kick: func() {},
+			Durability: contract.Standbys, HoldFor: time.Second, Kick: func() {},
 			Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour,
 		}})
 		table := n.Table()

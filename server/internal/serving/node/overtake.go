@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -35,7 +36,7 @@ type unplacedGrant struct {
 // postpone keeps a grant that has to wait for the disk. It reports false if the grant must take its place at once.
 func (o *outbound) postpone(key []byte, g unplacedGrant, t *toFlush) bool {
 	commits := &o.c.n.commits
-	if commits.flush == nil || g.pos <= commits.position() {
+	if o.c.n.durability != contract.Disk || g.pos <= commits.position() {
 		return false
 	}
 	o.mu.Lock()

@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 // holderOfAStoringNode has a client that holds the key "old" with the token 1.
 func holderOfAStoringNode(t *testing.T) (*Node, *replication.Log, *talk) {
-	n, log := clusterNode(t)
-	n.commits.flush = func() {}
+	n, log := activeNode(t, contract.Disk)
 	n.Table().Written(log.Pos())
 	c := talkTo(t, n)
 	c.say("A old 0 30")

@@ -1,5 +1,7 @@
 package node
 
+import "github.com/stile-lock/stile/server/internal/core/contract"
+
 // Reset implements quorum.Table.
 func (t Table) Reset() {
 	t.n.slots.each(func(c *conn) {
@@ -15,7 +17,7 @@ func (t Table) Reset() {
 // barrier has the next answer wait until this node has proved that it is still active, although the
 // answer tells of no change: another node may have changed the table. Called with the lock held.
 func (sh *shard) barrier() {
-	if c := sh.n.cfg.Cluster; sh.log != nil && c != nil && c.Quorum {
+	if sh.log != nil && sh.n.durability == contract.Quorum {
 		sh.pos = sh.log.Barrier()
 		sh.toFlush.logGrew = sh.n
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/connlimit"
+	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
 
@@ -58,12 +59,12 @@ func (c *conn) read() (graceful bool) {
 		// sending half: the kernel has the grants then.
 		c.toFlush.flush()
 		if next == mustClose {
-			if c.n.sync {
+			if c.n.durability.AnswersWait() {
 				c.out.drain() // the end of the session would undo grants that wait for other nodes
 			}
 			return true
 		}
-		if c.in.ended && c.n.commits.flush != nil {
+		if c.in.ended && c.n.durability == contract.Disk {
 			c.out.drainWithin(halfClosedFor)
 		}
 		if c.limits.HasRefusals() {

@@ -25,7 +25,7 @@ func withRotation(t *testing.T, test func(r rotation)) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := with(func(c *config.Config) { c.Secrets = secrets.NewSet([]byte("new"), []byte("old")) })
 		n := aloneNode(t, Config{Config: settings, Cluster: &Cluster{
-			Sync: true, HoldFor: 2 * time.Second, Kick: func() {},
+			Durability: contract.Standbys, HoldFor: 2 * time.Second, Kick: func() {},
 			Clock: func() time.Duration { return 0 }, PauseLimit: time.Hour,
 		}})
 		r := rotation{t, n, replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)}

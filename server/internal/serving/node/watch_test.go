@@ -22,8 +22,7 @@ func (c *talk) hearNothing(within time.Duration) {
 // Another node may have become active, and granted the key.
 func TestWhoWaitsForTheMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, log := clusterNode(t)
-		n.cfg.Cluster.Quorum = true
+		n, log := activeNode(t, contract.Quorum)
 		c := talkTo(t, n)
 		for _, request := range []string{"W k", "W k 0 0.5"} {
 			n.Table().Committed(log.Pos())
