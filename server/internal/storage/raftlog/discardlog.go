@@ -2,9 +2,7 @@ package raftlog
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,9 +11,6 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
-
-// discarded begins the names of the directories that Discard moves a log to.
-const discarded = "discarded-"
 
 // Discard moves the log of a stopped node into a new directory, and returns that directory.
 func Discard(stateDir string) (kept string, err error) {
@@ -51,8 +46,8 @@ func Discard(stateDir string) (kept string, err error) {
 	return kept, err
 }
 
-// setAside moves the segments with the suffix into a new directory below dir, and returns that, or "" if there are
-// none. dir itself stays, because it may be a mount point.
+// setAside moves the segments with the suffix into a new directory below dir. It returns that directory, or ""
+// if there are no such segments.
 func setAside(dir, suffix string) (aside string, err error) {
 	pattern := strings.TrimSuffix(wal.Pattern, oldSuffix) + suffix
 	names, _ := fs.Glob(os.DirFS(dir), pattern) // only a malformed pattern is an error
@@ -60,23 +55,11 @@ func setAside(dir, suffix string) (aside string, err error) {
 	if len(names) == 0 {
 		return "", nil
 	}
-	aside, err = makeAside(dir)
+	aside, err = wal.SetAside(dir, names)
 	if err != nil {
 		return "", err
 	}
-	for _, name := range names {
-		err = disk.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
-		if err != nil {
-			return "", err
-		}
-	}
 	return aside, disk.SyncDir(dir)
-}
-
-// makeAside creates a directory for a discarded log below dir.
-func makeAside(dir string) (string, error) {
-	aside := filepath.Join(dir, fmt.Sprint(discarded, rand.Uint64()))
-	return aside, disk.MakeSubdir(aside)
 }
 
 // markDiscarded keeps a directory of the log from being empty (see Existed). It syncs the directory,
@@ -87,7 +70,7 @@ func markDiscarded(dir string) error {
 		return nil // it is missing, or somebody else's
 	}
 	if len(entries) == 0 {
-		_, err := makeAside(dir)
+		_, err := wal.SetAside(dir, nil)
 		if err != nil {
 			return err
 		}
@@ -104,7 +87,7 @@ func (f *files) dropStaleMark() error {
 	entries, _ := disk.ReadDir(filepath.Join(f.stateDir, oldDir)) // an error says that there are none
 	for _, e := range entries {
 		info, err := e.Info()
-		discardedSince := err == nil && strings.HasPrefix(e.Name(), discarded) && info.ModTime().After(mark.ModTime())
+		discardedSince := err == nil && strings.HasPrefix(e.Name(), wal.Discarded) && info.ModTime().After(mark.ModTime())
 		if discardedSince {
 			return disk.Remove(f.path(wal.MarkName))
 		}

@@ -55,8 +55,8 @@ func TestTheMarkOfALogThatAnOlderReleaseHasDiscarded(t *testing.T) {
 		age   time.Duration // of the mark, when that directory is made
 		start error
 	}{
-		{discarded + "1", time.Hour, nil},
-		{discarded + "1", -time.Hour, wal.ErrEmpty},
+		{wal.Discarded + "1", time.Hour, nil},
+		{wal.Discarded + "1", -time.Hour, wal.ErrEmpty},
 		{"backup", time.Hour, wal.ErrEmpty},
 	} {
 		s := stateOnDisk{t, alone(t)}

@@ -18,58 +18,37 @@ const (
 
 	// Above warnFill of what the disk is enough for, there is a problem.
 	warnFill = 0.7
-	// lowSpace is a problem on any volume that is more than half full: others may be filling it.
-	lowSpace = 32 << 20
+
+	// ownContent is what the messages call the log when it fills its volume.
+	ownContent = "the locks and their log"
 )
 
 var errNotReported = errors.New("the file system does not report it")
 
-// Space has the sizes in bytes of the log, of the free space, and of their volume.
-type Space struct {
-	Log, Free, Volume int64
-
-	// Taken is how much of the volume the log takes. It is Log, plus what the file system has preallocated for the
-	// files, plus the removed files that are not free yet.
-	Taken int64
-}
-
-// Reported is false if the file system does not tell its free space. Only Log is known then.
-func (s Space) Reported() bool { return s.Volume > 0 }
-
-// Filler names what has taken most of the volume.
-func (s Space) Filler() string {
-	others := s.Volume - s.Taken - s.Free
-	if others > s.Taken+s.Free {
-		return "other files"
-	}
-	return "the locks and their log"
-}
-
-func (s Space) problems(stateDir string, full bool, fill float64) []string {
+func spaceProblems(s wal.Space, dir string, full bool, fill float64) []string {
 	sizes := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB; %s fill the volume of %d MiB",
-		s.Free>>20, stateDir, s.Log>>20, s.Filler(), s.Volume>>20)
+		s.Free>>20, dir, s.Log>>20, s.Filler(ownContent), s.Volume>>20)
 	switch {
 	case full:
-		return []string{"the disk is too full for new locks, which are refused unless a majority of the nodes has space: " + sizes +
-			"; enlarge the volume, remove other files, or release locks"}
-	case fill > warnFill || s.Free < min(lowSpace, s.Volume/2):
-		return []string{"the disk is filling up: " + sizes + "; enlarge the volume before new locks are refused"}
+		return []string{wal.TooFull("a majority of the nodes", sizes)}
+	case fill > warnFill || s.IsLow(s.Free):
+		return []string{wal.FillingUp(sizes)}
 	}
 	return nil
 }
 
 // spaceWatch has the last measurement. Any goroutine may get it.
 type spaceWatch struct {
-	last     atomic.Pointer[Space]
+	last     atomic.Pointer[wal.Space]
 	ofVolume func(dir string) (free, size int64, err error) // disk.Space, except in tests
 	began    time.Time
 	removed  wal.RemovedFiles
 }
 
-func (s *spaceWatch) get() Space {
+func (s *spaceWatch) get() wal.Space {
 	last := s.last.Load()
 	if last == nil {
-		return Space{}
+		return wal.Space{}
 	}
 	return *last
 }
@@ -80,17 +59,16 @@ func (s *spaceWatch) isOutdated(logSize int64) bool {
 	return grown < 0 || grown >= measureEvery
 }
 
-// Space returns the last measurement.
-func (w *Writer) Space() Space { return w.space.get() }
+// Filler names what has taken most of the volume.
+func (w *Writer) Filler() string { return w.space.get().Filler(ownContent) }
 
 func (w *Writer) measure() {
 	free, volume, err := w.space.ofVolume(w.files.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return // the directory was removed, which check notices
 	}
-	space := Space{Log: w.wal.Size(), Free: free, Volume: volume}
-	inFiles := space.Log + w.files.preallocated()
-	space.Taken = inFiles + w.space.removed.Measure(time.Since(w.space.began), inFiles, free)
+	space := wal.Space{Log: w.wal.Size(), Preallocated: w.files.preallocated(), Free: free, Volume: volume}
+	space.Removed = w.space.removed.Measure(time.Since(w.space.began), space.Log+space.Preallocated, free)
 	before := w.space.last.Swap(&space)
 	if !space.Reported() && (before == nil || before.Reported()) {
 		w.warnOfUnknownSpace(err)

@@ -19,7 +19,7 @@ func TestPreallocatedSpaceIsTaken(t *testing.T) {
 		r.must(file.Close())
 		time.Sleep(checkEvery)
 		r.want("a check", "measured")
-		if s := r.Space(); s.Log >= preallocated || s.Taken < preallocated {
+		if s := r.space.get(); s.Log >= preallocated || s.Taken() < preallocated {
 			r.t.Errorf("the space is %+v", s)
 		}
 	})

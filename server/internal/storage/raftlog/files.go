@@ -20,18 +20,18 @@ var locations = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, new
 // files is the wal.FS of a state directory. It gives each segment the name that package wal
 // expects, wherever the file is.
 type files struct {
+	wal.Dir
 	stateDir string
 	paths    map[string]string // of the segments, by their names
 	copies   []string          // the paths of files on the log's volume that equal a segment in log
 	// Where the next segment goes.
 	dir, suffix string
-
-	mark *os.File // open for writing, or nil
 }
 
 // findFiles looks for the segments in a state directory. After an interrupted move they are in two locations.
 func findFiles(stateDir string) (*files, error) {
 	f := &files{stateDir: stateDir, paths: map[string]string{}, dir: home(stateDir), suffix: newSuffix}
+	f.Path = f.path
 	for _, at := range locations {
 		err := f.addSegments(filepath.Join(stateDir, at.dir), at.suffix)
 		if err != nil {
@@ -101,22 +101,10 @@ func (f *files) List() (names []string, err error) {
 	return names, nil
 }
 
-func (f *files) Read(name string) ([]byte, error) { return disk.ReadFile(f.path(name)) }
-
-func (f *files) ReadAt(name string, b []byte, offset int64) (int, error) {
-	path := f.path(name)
-	return wal.Dir(filepath.Dir(path)).ReadAt(filepath.Base(path), b, offset)
-}
-
+// Open also notes the new segment.
 func (f *files) Open(name string, size int64) (wal.File, error) {
-	path := f.path(name)
-	dir := filepath.Dir(path)
-	err := makeDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	f.paths[name] = path
-	return wal.Dir(dir).Open(filepath.Base(path), size)
+	f.paths[name] = f.path(name)
+	return f.Dir.Open(name, size)
 }
 
 func exists(path string) bool {
@@ -124,18 +112,9 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// makeDir creates a directory durably, unless it exists.
-func makeDir(dir string) error {
-	if exists(dir) {
-		return nil
-	}
-	return errors.Join(disk.MakeSubdir(dir), disk.SyncDir(filepath.Dir(dir)))
-}
-
 // Remove succeeds if the file is gone already.
 func (f *files) Remove(name string) error {
-	path := f.path(name)
-	err := wal.Dir(filepath.Dir(path)).Remove(filepath.Base(path))
+	err := f.Dir.Remove(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -144,56 +123,6 @@ func (f *files) Remove(name string) error {
 }
 
 func (f *files) Sync() error { return disk.SyncDir(f.dir) }
-
-// WriteAt leaves the mark open, as each commit writes it.
-func (f *files) WriteAt(name string, data []byte, offset int64) (err error) {
-	file := f.mark
-	if name != wal.MarkName || file == nil {
-		file, err = disk.OpenFile(f.path(name), os.O_WRONLY, 0) // one system call, as a commit may be waiting
-		if errors.Is(err, fs.ErrNotExist) {
-			file, err = disk.Create(f.path(name), os.O_WRONLY, 0o600)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	_, err = file.WriteAt(data, offset)
-	if name == wal.MarkName {
-		f.mark = file
-		return err
-	}
-	return errors.Join(err, file.Close())
-}
-
-// closeMark has the next write open the mark by its name, which creates it again if it was removed.
-func (f *files) closeMark() error {
-	mark := f.mark
-	if mark == nil {
-		return nil
-	}
-	f.mark = nil
-	return mark.Close()
-}
-
-func (f *files) SyncFile(name string) error {
-	return errors.Join(f.closeMark(), syncFile(f.path(name)), disk.SyncDir(filepath.Dir(f.path(name))))
-}
-
-func syncFile(path string) error {
-	file, err := disk.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(disk.SyncData(file), file.Close())
-}
-
-func (f *files) Size(name string) (int64, error) {
-	info, err := os.Stat(f.path(name))
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
-}
 
 // preallocated returns how many bytes the segments take beyond their sizes.
 func (f *files) preallocated() (bytes int64) {

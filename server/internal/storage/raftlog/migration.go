@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stile-lock/stile/server/internal/storage/wal"
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
@@ -59,7 +60,7 @@ func (f *files) move() error {
 		return f.copyToVolume()
 	}
 	f.dir, f.suffix = home(f.stateDir), newSuffix
-	err := makeDir(f.dir)
+	err := wal.MakeDir(f.dir)
 	if err != nil {
 		return err
 	}

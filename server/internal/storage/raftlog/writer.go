@@ -5,7 +5,6 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
-	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -16,7 +15,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/system/disk"
 )
 
-// checkEvery is how often the files and the free space are checked, and the mark is synced.
+// checkEvery is how often the files and the free space are checked.
 const checkEvery = time.Second
 
 // An Observer learns from the goroutine of a [Writer] what has happened on the disk.
@@ -28,7 +27,7 @@ type Observer interface {
 	// FilesLost asks for a Rewrite.
 	FilesLost()
 	// Measured tells how much disk space the log has.
-	Measured(Space)
+	Measured(wal.Space)
 	// Failed asks for the end of the process. The writer does nothing more.
 	Failed(reason string)
 }
@@ -48,8 +47,8 @@ type Writer struct {
 	space  spaceWatch
 	repair repair
 
-	markChanged   atomic.Bool // since its last sync
-	refusalLogged bool
+	markChanged atomic.Bool // since its last sync
+	refusal     wal.RefusalWarning
 }
 
 // NewWriter returns the writer of the log, which does nothing before Run.
@@ -88,7 +87,7 @@ func (w *Writer) Read(index uint64, take func([]byte) bool) {
 // Run works until quit is closed, and then closes the log. It gives up after a failed write: nobody knows what is on
 // the disk then, and a second try may succeed without having written anything.
 func (w *Writer) Run(quit <-chan struct{}) {
-	go w.syncMark(quit)
+	go w.files.SyncMark(&w.markChanged, quit)
 	check := time.NewTicker(checkEvery)
 	defer check.Stop()
 	w.measure()
@@ -133,7 +132,8 @@ func (w *Writer) write(write func() error) error {
 
 // check removes obsolete files, notices lost files, and measures the free space.
 func (w *Writer) check() error {
-	err := errors.Join(w.files.closeMark(), w.removeObsolete())
+	err := errors.Join(w.files.CloseMark(), w.wal.RemoveObsolete())
+	w.refusal.Update(w.wal, w.logger, "an old file of the log can't be removed")
 	if err != nil {
 		return err
 	}
@@ -147,36 +147,6 @@ func (w *Writer) check() error {
 	return err
 }
 
-// removeObsolete repeats a removal that was refused. It logs a refusal that repeats, but only once.
-func (w *Writer) removeObsolete() error {
-	err := w.wal.RemoveObsolete()
-	refusal := w.wal.Refusal()
-	if refusal != nil && !w.refusalLogged {
-		w.logger.Warn("an old file of the log can't be removed", slog.Any("error", refusal),
-			slog.String("hint", "the node tries again every second; keep virus scanners and backup programs away from the state directory"))
-	}
-	w.refusalLogged = refusal != nil
-	return err
-}
-
-// syncMark bounds how far the mark is behind after a loss of power. Beside the writes it does not delay them.
-func (w *Writer) syncMark(quit <-chan struct{}) {
-	tick := time.NewTicker(checkEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			changed := w.markChanged.Swap(false)
-			if !changed {
-				continue // on macOS, even the sync of an unchanged file flushes the whole drive
-			}
-			_ = syncFile(filepath.Join(w.files.stateDir, wal.MarkName)) // an older mark is true too, and writes notice a failing disk
-		case <-quit:
-			return
-		}
-	}
-}
-
 // Status is what the metrics show of a log.
 type Status struct {
 	Bytes, Free int64            // Free is -1 if it is unknown
@@ -185,7 +155,7 @@ type Status struct {
 
 // Status returns the sizes of the last measurement, and the times of all writes.
 func (w *Writer) Status() *Status {
-	space := w.Space()
+	space := w.space.get()
 	s := &Status{Bytes: space.Log, Free: space.Free}
 	if !space.Reported() {
 		s.Free = -1
@@ -197,5 +167,5 @@ func (w *Writer) Status() *Status {
 // Problems returns what operators should know of the disk. full says that the disk has no room for new
 // locks, and fill how much the log has of what the disk is enough for.
 func (w *Writer) Problems(full bool, fill float64) []string {
-	return append(w.repair.problems(), w.Space().problems(w.files.dir, full, fill)...)
+	return append(w.repair.problems(), spaceProblems(w.space.get(), w.files.dir, full, fill)...)
 }

@@ -36,8 +36,8 @@ func withWriter(t *testing.T, test func(r *running)) {
 			t.Error("the log keeps its entries in memory")
 		}
 		r.Writer = l.NewWriter(r, slog.New(slog.NewTextHandler(&r.logged, nil)))
-		if r.Space() != (Space{}) {
-			t.Errorf("before the start the space is %+v", r.Space())
+		if r.space.get() != (wal.Space{}) {
+			t.Errorf("before the start the space is %+v", r.space.get())
 		}
 		quit := make(chan struct{})
 		defer close(quit)
@@ -55,11 +55,11 @@ func (r *running) note(event string) {
 	r.events = append(r.events, event)
 }
 
-func (r *running) Written()       { r.note("written") }
-func (r *running) ReadEnded()     { r.note("read") }
-func (r *running) FilesLost()     { r.note("lost") }
-func (r *running) Measured(Space) { r.note("measured") }
-func (r *running) Failed(string)  { r.note("failed") }
+func (r *running) Written()           { r.note("written") }
+func (r *running) ReadEnded()         { r.note("read") }
+func (r *running) FilesLost()         { r.note("lost") }
+func (r *running) Measured(wal.Space) { r.note("measured") }
+func (r *running) Failed(string)      { r.note("failed") }
 
 // want checks the events since its last call.
 func (r *running) want(when, events string) {
@@ -88,7 +88,7 @@ func TestWritesAndReadsAreReported(t *testing.T) {
 		large := bytes.Repeat(r.batch, measureEvery/len(r.batch))
 		r.Append(6, large)
 		r.want("a large one", "written measured")
-		if s := r.Space(); s.Log < measureEvery || s.Free <= 0 || s.Volume < s.Free {
+		if s := r.space.get(); s.Log < measureEvery || s.Free <= 0 || s.Volume < s.Free {
 			r.t.Errorf("the space is %+v", s)
 		}
 		r.Append(7, r.batch)
@@ -130,14 +130,14 @@ func TestRemovedFileIsTakenUntilItIsFree(t *testing.T) {
 		r.Append(5, bytes.Repeat(r.batch, measureEvery/len(r.batch)+1))
 		r.want("a large write", "written measured")
 		r.reportVolume(free, size, nil)
-		before := r.Space()
+		before := r.space.get()
 		r.Compact(5, r.batch)
 		r.want("the log has shrunk", "written measured")
-		if s := r.Space(); s.Log >= measureEvery || s.Taken < before.Taken || s.Free != free {
+		if s := r.space.get(); s.Log >= measureEvery || s.Taken() < before.Taken() || s.Free != free {
 			r.t.Errorf("the space was %+v, and is %+v", before, s)
 		}
-		r.reportVolume(free+before.Taken, size, nil)
-		if s := r.Space(); s.Taken != s.Log+r.files.preallocated() {
+		r.reportVolume(free+before.Taken(), size, nil)
+		if s := r.space.get(); s.Taken() != s.Log+r.files.preallocated() {
 			r.t.Errorf("the file is free, and the space is %+v", s)
 		}
 	})
@@ -151,7 +151,7 @@ func TestUnknownFreeSpace(t *testing.T) {
 			time.Sleep(checkEvery)
 			r.want("another check", "measured")
 			problems := r.Problems(false, 0)
-			if s := r.Space(); s.Reported() || s.Log == 0 || len(problems) > 0 {
+			if s := r.space.get(); s.Reported() || s.Log == 0 || len(problems) > 0 {
 				r.t.Errorf("error %v: the space is %+v, and the problems are %q", err, s, problems)
 			}
 			if strings.Count(r.logged.String(), "the free space for the log is unknown") != 1 {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"path"
 	"path/filepath"
 	"slices"
@@ -26,8 +25,6 @@ type Home struct {
 	Logger   *slog.Logger
 }
 
-func dirIn(stateDir string) *dir { return &dir{Dir: wal.Dir(filepath.Join(stateDir, DirName))} }
-
 // ownFiles returns the names of the segments, and after them that of the mark.
 func ownFiles(fs wal.FS) ([]string, error) {
 	names, err := fs.List()
@@ -48,7 +45,7 @@ func Exists(stateDir string) bool {
 // Open opens the table for a node in sync mode. clock is the boot clock.
 func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
 	files := dirIn(h.StateDir)
-	cfg := Config{FS: files, Dir: string(files.Dir), Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
+	cfg := Config{FS: files, Dir: files.path, Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
 	if h.isStale() {
 		err := h.removeStale()
 		if err != nil {
@@ -135,18 +132,11 @@ func Discard(stateDir string) (kept string, err error) {
 	l := new(loader)
 	_ = wal.Read(files, l.add) // damage is a reason to discard the files
 	if errors.Is(l.check(), ErrLater) {
-		return "", fmt.Errorf("the lock table in %s can't be discarded: %w", files.Dir, ErrLater)
+		return "", fmt.Errorf("the lock table in %s can't be discarded: %w", files.path, ErrLater)
 	}
-	kept = files.path(fmt.Sprint("discarded-", rand.Uint64()))
-	err = disk.MakeSubdir(kept)
+	kept, err = wal.SetAside(files.path, names)
 	if err != nil {
 		return "", err
-	}
-	for _, name := range names {
-		err = disk.Rename(files.path(name), filepath.Join(kept, name))
-		if err != nil {
-			return "", err
-		}
 	}
 	return kept, errors.Join(disk.SyncDir(kept), files.Sync())
 }

@@ -31,6 +31,9 @@ const (
 // unlimited stands for the free space of a volume that doesn't tell.
 const unlimited = 1 << 60
 
+// ownContent is what the messages call the table when it fills its volume.
+const ownContent = "the locks"
+
 var errNoRoom = errors.New("the disk has no room for a snapshot of it")
 
 // tableSize estimates the length of a snapshot. The table counts its rows, but not their bytes.
@@ -73,13 +76,10 @@ type space struct {
 	removed       wal.RemovedFiles
 }
 
-// measurement has sizes in bytes.
+// measurement is the space of the files and their volume, beside the size of the table.
 type measurement struct {
-	table    int64 // of its snapshot
-	inFiles  int64
-	returns  int64 // to the free space, from files that were removed
-	free     int64
-	ofVolume int64 // 0: it doesn't tell
+	wal.Space
+	table int64 // the estimated bytes of a snapshot
 }
 
 func (s *space) add(bytes int64, f flags) {
@@ -93,14 +93,11 @@ func (s *space) add(bytes int64, f flags) {
 
 func (s *space) isOutdated(unit int64) bool { return s.sinceMeasured >= measureEvery*unit }
 
-// capacity is how much the files could take.
-func (m *measurement) capacity() int64 { return m.inFiles + m.returns + m.free }
-
 // forSnapshot is the space in which the next snapshot fits with the changes meanwhile.
 func (f *File) forSnapshot() int64 { return f.space.table*5/4 + margin*f.cfg.Unit }
 
 // room is the space that the next batches can take.
-func (f *File) room() int64 { return f.wal.Unused() + f.space.free }
+func (f *File) room() int64 { return f.wal.Unused() + f.space.Free }
 
 // snapshotFits is true with less than forSnapshot, so that a snapshot which is due because of the space can still be written.
 func (f *File) snapshotFits() bool { return f.room() >= f.space.table*9/8+leftFree*f.cfg.Unit }
@@ -111,7 +108,7 @@ func (f *File) wantsSnapshot() bool {
 		return false
 	}
 	obsolete := s.used - s.table
-	tight := f.room()+s.returns < f.forSnapshot() && obsolete >= max(s.table/8, margin*unit/2)
+	tight := f.room()+s.Removed < f.forSnapshot() && obsolete >= max(s.table/8, margin*unit/2)
 	due := !c.whole || tight || obsolete >= max(leastChanges*unit, changesPerTable*s.table)
 	return due && f.snapshotFits()
 }
@@ -131,20 +128,20 @@ func (f *File) measure(now time.Duration) error {
 	s.sinceMeasured, s.locks = 0, locks
 	s.table = f.composer.sizes.bytesOf(locks+waiters, finished)
 	if f.wal != nil {
-		s.inFiles = f.wal.Size()
+		s.Log = f.wal.Size()
 	}
-	s.free, s.ofVolume = f.cfg.Space()
-	if s.ofVolume == 0 {
-		s.free = unlimited
+	s.Free, s.Volume = f.cfg.Space()
+	if !s.Reported() {
+		s.Free = unlimited
 	}
-	s.returns = s.removed.Measure(now, s.inFiles, s.free)
+	s.Removed = s.removed.Measure(now, s.Log, s.Free)
 
 	f.stateMu.Lock()
 	needed := s.table*5/2 + leastCapacity*unit
 	if f.state.Short {
 		needed += needed / 16 // or the state would change with each lock
 	}
-	f.state.Short, f.measured = s.capacity() < needed, s.measurement
+	f.state.Short, f.measured = s.Capacity() < needed, s.measurement
 	f.stateMu.Unlock()
 	if f.isStuck() {
 		return errNoRoom
@@ -156,7 +153,7 @@ func (f *File) measure(now time.Duration) error {
 // that there is room once the table has shrunk.
 func (f *File) isStuck() bool {
 	c := &f.composer
-	if f.wal == nil || c.log == nil || c.rows != nil || f.written.endsSnapshot || f.space.returns > 0 || f.snapshotFits() {
+	if f.wal == nil || c.log == nil || c.rows != nil || f.written.endsSnapshot || f.space.Removed > 0 || f.snapshotFits() {
 		return false
 	}
 	return !c.whole || f.room() < 2*leftFree*f.cfg.Unit
@@ -165,12 +162,12 @@ func (f *File) isStuck() bool {
 // reserve writes the next piece of the space for a snapshot ahead.
 func (f *File) reserve() error {
 	s, unit := &f.space, f.cfg.Unit
-	step := min(margin*unit, s.free-leftFree*unit)
+	step := min(margin*unit, s.Free-leftFree*unit)
 	wanted := min(f.forSnapshot()+margin*unit, mostReserved*unit)
 	if f.wal.Unused() >= wanted || step < 4*unit {
 		return nil
 	}
-	s.free -= step
+	s.Free -= step
 	return f.wal.Reserve(step)
 }
 
@@ -178,25 +175,17 @@ func (f *File) reserve() error {
 func (f *File) Filler() string {
 	f.stateMu.Lock()
 	defer f.stateMu.Unlock()
-	return f.measured.filler()
-}
-
-func (m *measurement) filler() string {
-	if m.ofVolume-m.capacity() > m.capacity() {
-		return "other files"
-	}
-	return "the locks"
+	return f.measured.Filler(ownContent)
 }
 
 func (m *measurement) problems(dir string, short bool) []string {
 	sizes := fmt.Sprintf("the lock table in %s takes %d MiB, and %d MiB are left for it; %s fill the volume of %d MiB",
-		dir, m.table>>20, m.capacity()>>20, m.filler(), m.ofVolume>>20)
+		dir, m.table>>20, m.Capacity()>>20, m.Filler(ownContent), m.Volume>>20)
 	switch {
 	case short:
-		return []string{"the disk is too full for new locks, which are refused unless another node has space: " + sizes +
-			"; enlarge the volume, remove other files, or release locks"}
-	case m.table*7/2 > m.capacity() || m.capacity() < min(32<<20, m.ofVolume/2):
-		return []string{"the disk is filling up: " + sizes + "; enlarge the volume before new locks are refused"}
+		return []string{wal.TooFull("another node", sizes)}
+	case m.table*7/2 > m.Capacity() || m.IsLow(m.Capacity()):
+		return []string{wal.FillingUp(sizes)}
 	}
 	return nil
 }

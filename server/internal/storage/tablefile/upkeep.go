@@ -21,7 +21,7 @@ const (
 type upkeep struct {
 	at        time.Duration // when it is due
 	flushedAt time.Duration
-	refused   bool // the refusal of a removal is in the log
+	refusal   wal.RefusalWarning
 }
 
 // keepUp does what is due, and reports whether the time is to be written.
@@ -44,7 +44,7 @@ func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	f.logRefusal()
+	u.refusal.Update(f.wal, f.cfg.Logger, "an old file of the lock table can't be removed")
 	c := &f.composer
 	running := c.log != nil && c.whole
 	if running && f.space.locks > 0 && now-u.flushedAt >= flushClockEvery {
@@ -56,15 +56,6 @@ func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 func (f *File) removeOlderFiles() error {
 	f.space.sinceMeasured = 1 << 62
 	return f.wal.RemoveOlderFiles()
-}
-
-func (f *File) logRefusal() {
-	refusal := f.wal.Refusal()
-	if refusal != nil && !f.upkeep.refused {
-		f.cfg.Logger.Warn("an old file of the lock table can't be removed", slog.Any("error", refusal),
-			slog.String("hint", "the node tries again every second; keep virus scanners and backup programs away from the state directory"))
-	}
-	f.upkeep.refused = refusal != nil
 }
 
 // fail gives the files up. Nobody knows what they have now, and a second flush may succeed without having written anything.
@@ -84,7 +75,7 @@ func (f *File) fail(err error) {
 	case f.flushing:
 		f.broken = err // EndFlush closes the file
 	case f.wal != nil:
-		f.space.inFiles = f.wal.Size()
+		f.space.Log = f.wal.Size()
 		f.wal.Abandon()
 		f.wal = nil
 	}

@@ -5,8 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"time"
-
-	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 // Writer runs a File with a goroutine that writes and flushes. Others can write beside it with WriteNow.
@@ -62,7 +60,7 @@ func (w *Writer) Run(quit <-chan struct{}, progressed func()) {
 	w.timer, w.progressed = time.AfterFunc(0, w.Kick), progressed
 	w.mu.Unlock()
 	var mark sync.WaitGroup
-	mark.Go(func() { w.syncMark(quit) })
+	mark.Go(func() { w.files.SyncMark(&w.markChanged, quit) })
 	w.work(quit, progressed)
 	mark.Wait()
 	w.mu.Lock()
@@ -73,7 +71,7 @@ func (w *Writer) Run(quit <-chan struct{}, progressed func()) {
 	if err != nil {
 		w.cfg.Logger.Error("the lock table can't be closed", slog.Any("error", err))
 	}
-	w.files.closeMark()
+	_ = w.files.CloseMark() // a mark that is too old is true too
 }
 
 func (w *Writer) work(quit <-chan struct{}, progressed func()) {
@@ -127,21 +125,5 @@ func (w *Writer) arm() {
 	if due < w.armedAt || w.armedAt <= now {
 		w.armedAt = due
 		w.timer.Reset(due - now)
-	}
-}
-
-// syncMark bounds how far the mark is behind after a power cut. Beside the writes it does not delay them.
-func (w *Writer) syncMark(quit <-chan struct{}) {
-	tick := time.NewTicker(upkeepEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-quit:
-			return
-		case <-tick.C:
-		}
-		if w.markChanged.Swap(false) {
-			_ = w.files.syncData(wal.MarkName) // an older mark is true too, and writes notice a failing disk
-		}
 	}
 }

@@ -29,7 +29,8 @@ func TestRemove(t *testing.T) {
 			if linked {
 				check(os.Link(f.Name(), filepath.Join(dir, "backup")))
 			}
-			check(wal.Dir(dir).Remove("old"))
+			files := wal.Dir{Path: func(name string) string { return filepath.Join(dir, name) }}
+			check(files.Remove("old"))
 			time.Sleep(time.Second)
 			info, err := f.Stat()
 			check(err)

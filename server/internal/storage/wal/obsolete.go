@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 )
 
 // ErrRefused says that the system has not removed a file. On Windows, a virus scanner or a backup program causes that
@@ -50,5 +51,14 @@ func (l *Log) RemoveObsolete() error {
 	return nil
 }
 
-// Refusal returns why an obsolete file is still there, or nil if none is.
-func (l *Log) Refusal() error { return l.refusal }
+// RefusalWarning logs that an obsolete file can't be removed. It logs that again only after all such files were gone.
+type RefusalWarning struct{ logged bool }
+
+// Update follows a call of RemoveObsolete, which the owner of the log repeats every second.
+func (w *RefusalWarning) Update(l *Log, logger *slog.Logger, text string) {
+	if l.refusal != nil && !w.logged {
+		logger.Warn(text, slog.Any("error", l.refusal),
+			slog.String("hint", "the node tries again every second; keep virus scanners and backup programs away from the state directory"))
+	}
+	w.logged = l.refusal != nil
+}

@@ -1,9 +1,10 @@
 package wal_test
 
 import (
-	"errors"
+	"log/slog"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stile-lock/stile/server/internal/storage/wal"
@@ -26,13 +27,22 @@ func TestRefusedRemovalIsRepeated(t *testing.T) {
 					t.Errorf("%s: the files are %v, want %v", when, got, want)
 				}
 			}
+			var warning wal.RefusalWarning
+			warns := func() bool {
+				var logged strings.Builder
+				warning.Update(l, slog.New(slog.NewTextHandler(&logged, nil)), "a file stays")
+				return strings.Contains(logged.String(), wal.ErrRefused.Error())
+			}
 			disk.Pinned = oldest
 			must(t, giveUp(l))
 			must(t, l.Append(30, []byte("later")))
 			must(t, l.RemoveObsolete())
 			wantFiles("during the refusal", oldest, second, newest)
-			if !errors.Is(l.Refusal(), wal.ErrRefused) {
-				t.Errorf("the refusal is %v", l.Refusal())
+			if !warns() {
+				t.Error("the refusal is not logged")
+			}
+			if warns() {
+				t.Error("the refusal is logged twice")
 			}
 			_, batches := open(t, disk.Clone())
 			if !slices.Equal(batches[len(batches)-2:], []string{"new", "later"}) {
@@ -49,8 +59,12 @@ func TestRefusedRemovalIsRepeated(t *testing.T) {
 			disk.Pinned = ""
 			must(t, l.RemoveObsolete())
 			wantFiles("afterwards", newest)
-			if l.Refusal() != nil || l.Size() >= before {
-				t.Errorf("afterwards the refusal is %v, and the size went from %d to %d", l.Refusal(), before, l.Size())
+			if l.Size() >= before {
+				t.Errorf("the size went from %d to %d", before, l.Size())
+			}
+			warning = wal.RefusalWarning{}
+			if warns() {
+				t.Error("the refusal outlasts the removal")
 			}
 		})
 	}

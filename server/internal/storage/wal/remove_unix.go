@@ -13,8 +13,8 @@ import (
 )
 
 // Remove implements FS. It frees the blocks of the file in the background.
-func (d Dir) Remove(name string) error {
-	f, err := disk.OpenFile(filepath.Join(string(d), name), os.O_WRONLY, 0)
+func (d *Dir) Remove(name string) error {
+	f, err := disk.OpenFile(d.Path(name), os.O_WRONLY, 0)
 	if err != nil {
 		return refused(err)
 	}
@@ -23,7 +23,7 @@ func (d Dir) Remove(name string) error {
 		return errors.Join(refused(err), f.Close())
 	}
 	// Without the sync, a crash could bring the file back after it has lost its end.
-	err = disk.SyncDir(string(d))
+	err = disk.SyncDir(filepath.Dir(f.Name()))
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}

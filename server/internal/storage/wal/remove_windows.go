@@ -7,9 +7,11 @@ import (
 )
 
 // Remove implements FS. Windows can't remove an open file, so its blocks are freed at once.
-func (d Dir) Remove(name string) error {
-	if err := disk.Remove(filepath.Join(string(d), name)); err != nil {
+func (d *Dir) Remove(name string) error {
+	path := d.Path(name)
+	err := disk.Remove(path)
+	if err != nil {
 		return refused(err)
 	}
-	return disk.SyncDir(string(d))
+	return disk.SyncDir(filepath.Dir(path))
 }

@@ -18,9 +18,13 @@
 //   - mark.go: notices a lost end
 //   - ahead.go: writes space ahead, which makes syncs cheap
 //   - lazy.go: writes several batches before one sync
-//   - removedfiles.go: the space of removed files that is not free yet
-//   - obsolete.go: removes the segments that are no longer needed
-//   - dir.go, remove_unix.go, remove_windows.go: files on a disk
+//   - obsolete.go: removes the segments that are no longer needed, and warns if that is refused
+//
+// The Raft log and the stored table also share the upkeep of their files:
+//
+//   - dir.go, remove_unix.go, remove_windows.go: files on a disk, and the sync of the mark
+//   - space.go, removedfiles.go: the space on the volume, also that of removed files which is not free yet
+//   - discard.go: setting the files of a stopped node aside
 package wal
 
 import (
