@@ -16,8 +16,7 @@ const (
 // warnOfHeldLocks tells the operator of a node that has stopped serving how to avoid the loss of its locks.
 // The loop must still run, because only the loop knows whether another node has taken over.
 func (s *Service) warnOfHeldLocks() {
-	cfg := s.cfg
-	if cfg.Durability == contract.Quorum || cfg.Durability == contract.Disk {
+	if s.cfg.Durability == contract.Quorum || s.cfg.Durability == contract.Disk {
 		return
 	}
 	held := s.node.Status().Held
@@ -25,7 +24,7 @@ func (s *Service) warnOfHeldLocks() {
 		return
 	}
 	hint := hintForSingleNode
-	if len(cfg.PeerList) > 1 {
+	if len(s.cfg.PeerList) > 1 {
 		hint = hintForCluster
 	}
 	s.log.Warn("stopping while locks are held", slog.Int("held", held), slog.String("hint", hint))

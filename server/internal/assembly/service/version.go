@@ -9,7 +9,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 )
 
-// maxVersion is the highest cluster version that a node with these settings speaks.
+// maxVersion is the highest cluster version that these settings allow.
 func maxVersion(cfg *config.Config) int {
 	return min(cmp.Or(cfg.MaxClusterVersion, versions.Newest), versions.Newest)
 }

@@ -20,7 +20,8 @@ func clock() time.Duration {
 }
 
 // bootClock is CLOCK_BOOTTIME without a system call for each request. Its offset from the monotonic
-// clock changes only while the machine sleeps. That moves the wall clock too, which is cheap to read.
+// clock changes only while the machine sleeps. A sleep also moves the wall clock against the monotonic clock, and both are
+// cheap to read. So the offset is measured again only after such a move.
 type bootClock struct {
 	measure func() time.Duration // returns the offset, or less
 

@@ -34,7 +34,7 @@ func (l *Loop) passOnVersion() {
 // runningVersion is the cluster version at which the node runs. It is safe for any goroutine.
 func (l *Loop) runningVersion() int { return max(int(l.version.Load()), versions.Oldest) }
 
-// noteWrongVersion takes the result of a dial.
+// noteWrongVersion notes whether the last dial of the peer has failed because of its cluster version.
 func (l *Loop) noteWrongVersion(peer uint8, err error) {
 	if errors.Is(err, transport.ErrVersion) {
 		l.links.wrongVersions[peer] = err
@@ -47,8 +47,8 @@ func (l *Loop) noteWrongVersion(peer uint8, err error) {
 // get the lock table, and both would take over at the next failover (formats.md).
 //
 // The other nodes may accept any peer while they have not agreed on a version that this node speaks. Afterwards, a peer
-// that is too old gets the table only from an active node that reaches it. Without such a node that peer stays out, and
-// must not end the nodes that serve.
+// that is too old gets the table only if the active node has a link with that peer. Otherwise the old peer can't take over,
+// and is no reason to end this node.
 func (l *Loop) checkVersionsOfPeers() {
 	if len(l.links.wrongVersions) == 0 || l.member.Role() == contract.Active {
 		return

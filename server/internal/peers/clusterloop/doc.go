@@ -1,8 +1,11 @@
 // Package clusterloop runs a node's member of package cluster or quorum, and gives it links, a disk and clocks.
 //
-// One goroutine, the loop, calls the member; all others post to it, except that the readers of the links and the writer of
-// the stored table take a turn in its place when it is idle. The loop also sends the heartbeats, and takes
-// the lock of every shard when the role changes: so a node whose loop or lock table hangs loses its role.
+// One goroutine, the loop, calls the member, and other goroutines post their calls to the loop. A pass is one such call,
+// after which the node is told what has changed. While the loop is idle, a link's reader or the writer of the stored table
+// makes its pass itself, which saves a change of threads.
+//
+// The loop also sends the heartbeats, and takes the lock of every shard when the role changes. So a node whose loop or
+// lock table hangs loses its role.
 //
 //   - start.go: the settings, and how the parts are joined
 //   - loop.go: the loop, what is posted to it, and its end

@@ -7,8 +7,9 @@ import (
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 )
 
-// A Driver does for a loop what depends on the algorithm, and is no part of contract.Member. The drivers are
-// [Priority], [Stored] and [Quorum]. Each serves one loop, which calls it during a pass unless a comment says otherwise.
+// A Driver does the part of a loop's work that differs between the algorithms, and that contract.Member doesn't cover. The
+// drivers are [Priority], [Stored] and [Quorum]. A driver belongs to one loop, which calls it during a pass unless a comment
+// says otherwise.
 type Driver interface {
 	// newMember is the first call, before the loop runs.
 	newMember(env environment, now time.Duration) (contract.Member, error)
@@ -21,12 +22,12 @@ type Driver interface {
 	tick(now time.Duration)
 	// passOn tells the node what has changed in the member.
 	passOn()
-	// problems returns those of the files.
+	// problems returns the problems of the files.
 	problems() []string
 
 	// introduce takes the handshake of a connection that this node has dialed.
 	introduce(e transport.Event)
-	// overrun takes that result of contract.Member.Next.
+	// overrun is called when contract.Member.Next has reported an overrun of the stream to the peer.
 	overrun(now time.Duration, peer uint8, stream uint64)
 	// activeReaches reports whether the active node is known to have a link with the peer.
 	activeReaches(peer uint8) bool

@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/peers/transport"
 )
 
-// environment is all that the member has to do with: its Environment and its Table. Only the loop calls it.
+// environment is the contract.Environment and the contract.Table of a member. It is called only during a pass.
 type environment struct {
 	*transport.Mesh
 	Node

@@ -20,11 +20,11 @@ import (
 // maxData is the greatest number of bytes of data in a frame. Heartbeats wait while a frame is applied.
 const maxData = 64 << 10
 
-// links is what the loop knows of the links beside the member.
+// links is what the loop knows of the links, and the member doesn't.
 type links struct {
 	byPeer    [16]link    // only the loop uses them
 	dialed    atomic.Bool // a peer has connected to this node
-	lastHello []byte      // set when the loop ends
+	lastHello []byte      // the member's hello when the loop ended
 
 	wrongVersions map[uint8]error // of the peers whose last dial has failed with transport.ErrVersion
 }
@@ -33,7 +33,7 @@ type links struct {
 type link struct {
 	// From its last handshake.
 	release string
-	speaks  int
+	speaks  int // the highest cluster version that the peer allows
 
 	failure dialFailure // zero while the link is up
 	// cannotReconnect says why the link that is up could not be dialed again. It is empty if nothing is known.
@@ -191,7 +191,8 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 	l.compareSettings(id, e.Settings)
 }
 
-// dialFailed ends a joining node whose list of peers is wrong. rejected is nil unless the peer has rejected it.
+// dialFailed tells the member of a failed dial, and ends a joining node whose list of peers is wrong. rejected is nil
+// unless the peer has rejected this node.
 func (l *Loop) dialFailed(now time.Duration, e transport.Event, rejected *transport.RejectedError) {
 	l.noteDialFailure(e)
 	listIsWrong := rejected != nil && (rejected.Verdict == transport.WrongNode || rejected.Verdict == transport.SameNode)

@@ -16,7 +16,7 @@ import (
 // maxPosted is how many calls can wait for the loop before post blocks.
 const maxPosted = 256
 
-// ErrStopped says that the loop has ended. Operators can see its text, in which the loop stands for the node.
+// ErrStopped says that the loop has ended. Its text is for operators, so it names the node.
 var ErrStopped = errors.New("node: stopped")
 
 // Loop runs a member. Any goroutine may call its exported methods.
@@ -33,10 +33,10 @@ type Loop struct {
 	writers sync.WaitGroup // the goroutines that write to the state directory
 
 	posts     chan func(now time.Duration)
-	frames    chan func(now time.Duration) // of the stream; posts come first
-	wake      chan struct{}                // the member is to be called soon
+	frames    chan func(now time.Duration) // the frames of the replication stream; posts come first
+	wake      chan struct{}                // asks for a tick before the next regular one
 	soon      chan func(now time.Duration) // see passSoon
-	turn      sync.Mutex                   // held during each pass
+	passing   sync.Mutex                   // held during each pass
 	queued    atomic.Int32                 // posts and frames that have not been passed yet
 	busySince atomic.Int64                 // when the loop's present call began; 0: it waits for work
 
@@ -50,12 +50,12 @@ type Loop struct {
 	tokens  tokens
 	version atomic.Int32 // the member's cluster version, for other goroutines
 
-	// As the node was last told. Only the loop uses them.
+	// The role and the other node's term, as the node was last told. They are used only during a pass.
 	role      contract.Role
 	otherTerm replication.Epoch
 }
 
-// run is the goroutine that calls the member. Others can take a turn in its place with tryPass.
+// run is the goroutine that calls the member. Others can make a pass in its place with tryPass.
 func (l *Loop) run() {
 	defer close(l.ended)
 	ticker := time.NewTicker(l.cfg.Heartbeat / 4)
@@ -87,41 +87,42 @@ func (l *Loop) run() {
 	}
 }
 
-// end leaves a call queued for good, so that nobody takes a turn any more.
+// end counts a queued call that is never passed, so that tryPass fails from now on.
 func (l *Loop) end() {
-	l.turn.Lock()
-	defer l.turn.Unlock()
+	l.passing.Lock()
+	defer l.passing.Unlock()
 	l.queued.Add(1)
 	l.tokens.endWatch()
 	l.links.lastHello = l.member.Hello()
 }
 
-// pass calls f with the time, and tells the node what has changed. After a pause, no connection of a client is read
-// before the member has noticed the pause. Not every f makes it look at the clock, so the node gets the time of its
-// last look.
+// pass calls f with the time, and tells the node what has changed.
+//
+// After a pause of the process, the node must serve no request before the member has noticed the pause. Not every f makes the
+// member look at the clock. So the node is told the time of the member's last look, and not the time of the pass.
 func (l *Loop) pass(f func(time.Duration)) {
-	l.turn.Lock()
-	defer l.turn.Unlock()
-	l.passInTurn(f)
+	l.passing.Lock()
+	defer l.passing.Unlock()
+	l.passLocked(f)
 }
 
-// passQueued is pass for what was posted.
+// passQueued is pass for a function that was posted.
 func (l *Loop) passQueued(f func(time.Duration)) {
 	l.pass(f)
 	l.queued.Add(-1)
 }
 
-// tryPass is pass on another goroutine, because waking the loop takes longer than most calls. It reports false, and does
-// nothing, if the loop is busy, has ended, or has calls that must come first.
+// tryPass makes a pass on the caller's goroutine, because waking the loop takes longer than most passes. It reports false, and
+// does nothing, if the loop is busy, has ended, or has calls that must come first.
 func (l *Loop) tryPass(f func(time.Duration)) bool {
-	if !l.turn.TryLock() {
+	if !l.passing.TryLock() {
 		return false
 	}
-	defer l.turn.Unlock()
+	defer l.passing.Unlock()
 	if l.queued.Load() > 0 {
 		return false
 	}
-	l.passInTurn(f)
+	l.passLocked(f)
 	return true
 }
 
@@ -137,8 +138,8 @@ func (l *Loop) passSoon(f func(time.Duration)) {
 	}
 }
 
-// passInTurn is pass for a caller that holds the mutex turn.
-func (l *Loop) passInTurn(f func(time.Duration)) {
+// passLocked is pass for a caller that holds l.passing.
+func (l *Loop) passLocked(f func(time.Duration)) {
 	now := l.cfg.Clock()
 	l.busySince.Store(int64(now))
 	defer l.busySince.Store(0)
@@ -197,7 +198,7 @@ func (l *Loop) fail(reason string) {
 	}
 }
 
-// Leave hands off the active role if this node has it. It returns when the node may end, or ctx does.
+// Leave hands off the active role if this node has it. It returns when the node may end, or when ctx ends.
 func (l *Loop) Leave(ctx context.Context) {
 	if l.Alone() {
 		return

@@ -38,7 +38,7 @@ type Config struct {
 
 // Node is the part of a node that serves clients, as the loop uses it.
 type Node interface {
-	// These are quorum.Table without the tokens, which the loop has.
+	// These are the methods of quorum.Table, except for UseTokens, which the loop implements.
 	Now() locktable.Time
 	Shards() int
 	ShardOf(keyHash uint64) int
@@ -96,7 +96,7 @@ func New(cfg Config, driver Driver) *Loop {
 	return l
 }
 
-// Settings returns the settings as the node has to use them.
+// Settings returns the settings with the changes that New has made. The node must use these.
 func (l *Loop) Settings() *config.Config { return l.cfg.Config }
 
 // Self is the id of this node.
@@ -130,6 +130,7 @@ func (l *Loop) Start(node Node) error {
 	return nil
 }
 
+// memberConfig has the settings that both kinds of member share, and those of package cluster that need no disk.
 func (l *Loop) memberConfig() cluster.Config {
 	cfg := l.cfg
 	version := cfg.Store.Version()

@@ -31,7 +31,7 @@ func (l *Loop) status() contract.Status {
 	return s
 }
 
-// problems returns those that the member does not know of.
+// problems returns the problems that the member does not know of.
 func (l *Loop) problems(knownEpoch uint32) []string {
 	all := l.node.Problems()
 	ofAudit := l.cfg.Audit.Problem()

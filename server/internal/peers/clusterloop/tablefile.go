@@ -29,7 +29,7 @@ func (d *Stored) newMember(env environment, now time.Duration) (contract.Member,
 	return d.newMemberWith(cfg, env, now)
 }
 
-// writeFiles reports each progress of the files to the member, but never waits for the loop.
+// writeFiles tells the member how far the files have come, but never waits for the loop.
 func (d *Stored) writeFiles() {
 	report := d.reportFiles
 	d.Table.Run(d.loop.ended, func() { d.loop.passSoon(report) })
@@ -48,7 +48,7 @@ func (d *Stored) Write() {
 	d.Table.WriteNow()
 }
 
-// tick also has the changes of a standby written, because no client kicks the writer of a standby.
+// tick also kicks the table's writer if the table has changed. On a standby, no client does that.
 func (d *Stored) tick(now time.Duration) {
 	d.reportFiles(now)
 	position := d.member.Position()

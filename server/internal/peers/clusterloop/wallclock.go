@@ -11,8 +11,9 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
-// wallSecond is cluster.Config.Clock. It has no lead: peers would add theirs to it, and the error of one
-// clock would echo between the nodes. It is never 0, which means that the clock is unknown.
+// wallSecond is cluster.Config.Clock. It leaves out the lead that the store adds for a peer whose clock is ahead. Otherwise the
+// peers would add their leads to this node's, and the error of one clock would echo between the nodes. The result is never 0,
+// because 0 stands for an unknown clock.
 func (l *Loop) wallSecond() uint64 {
 	return uint64(max(l.cfg.Wall().Unix()-fencing.Origin.Unix(), 1))
 }
@@ -26,7 +27,8 @@ func (l *Loop) metClock(second uint64) {
 	}
 }
 
-// watchClock stores the clock when it was set, so that the next start has no lead from a corrected error.
+// watchClock stores the wall clock after somebody has set it. Otherwise the next start would still be ahead by the error
+// that was corrected.
 func (l *Loop) watchClock() {
 	if l.cfg.Store.ClockWasSet() {
 		l.storeClock()
@@ -38,7 +40,7 @@ func (l *Loop) storeClock() {
 	go func() { _ = l.cfg.Store.Remember(context.Background(), fencing.Pair{}) }()
 }
 
-// chooseEpoch is for any goroutine.
+// chooseEpoch returns an epoch above the number. Any goroutine may call it.
 func (l *Loop) chooseEpoch(above uint32) (fencing.Choice, error) {
 	if l.cfg.Durability == contract.Quorum && len(l.peers) > 1 {
 		return l.cfg.Store.ChooseAgreed(above, l.cfg.Wall())

@@ -1,5 +1,5 @@
 // Package raftlog keeps the Raft log of quorum mode in a node's state directory. Package wal has the
-// format of the files, and package quorum decides what is written.
+// format and the upkeep of the files, and package quorum decides what is written.
 //
 //   - open.go: opening the log at a start, and the errors of a damaged one
 //   - newlog.go: how a new log is told from one that has lost its data

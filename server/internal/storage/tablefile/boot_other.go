@@ -2,5 +2,5 @@
 
 package tablefile
 
-// bootID is Config.Boot. The node's clock begins with its process here.
+// bootID is Config.Boot. It is 0 on these systems, because the node's clock begins anew with each process.
 func bootID() uint64 { return 0 }

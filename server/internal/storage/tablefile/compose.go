@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// A batch has at least leastRows bytes of a snapshot, and rowsPerChange times as many as it has of changes. So the
-	// changes during a snapshot need little space, and an answer waits for few rows.
+	// During a snapshot, a batch has rowsPerChange times as many bytes of rows as of changes, within these bounds. So the
+	// snapshot ends before the changes take much space, and an answer waits for the flush of only a few rows.
 	leastRows, mostRows = 32 << 10, 1 << 20
 	rowsPerChange       = 4
 )
@@ -20,16 +20,17 @@ const (
 type composer struct {
 	table Table
 
-	log    *replication.Log    // of the present table; nil: there is none
-	reader *replication.Reader // nil: the next snapshot begins at the end of the log
+	log    *replication.Log    // has the changes of the present table; nil: the node has no current table
+	reader *replication.Reader // of that log; nil: no changes are written until the next snapshot begins
 	rows   replication.Source  // of the snapshot under way; nil: there is none
 
-	whole    bool                 // the batches so far make the table at position
-	hadTable bool                 // they have made some table
-	position replication.Position // of the last change in them
+	whole    bool                 // the batches so far contain the complete table as of position
+	hadTable bool                 // the batches so far contain a complete table, which may be outdated
+	position replication.Position // of the last change in the batches
 	note     cluster.Note
 
-	clock, clockAt time.Duration // of the table, and the uptime at which that was so
+	clock   time.Duration // the table's clock, which runs only while log is not nil (sync-mode.md 5)
+	clockAt time.Duration // the reading of Config.Clock when clock was last advanced
 
 	sizes   tableSize
 	flags   flags // of the batch in buf
@@ -37,7 +38,7 @@ type composer struct {
 	portion []byte
 }
 
-// begin begins a batch. It has the note if that is not nil.
+// begin begins a batch, with the note unless note is nil.
 func (c *composer) begin(boot uint64, note *cluster.Note) {
 	c.buf = append(c.buf[:0], make([]byte, headerLen)...)
 	c.flags = 0
@@ -53,7 +54,7 @@ func (c *composer) begin(boot uint64, note *cluster.Note) {
 	}
 }
 
-// finish returns the batch. The clock is read after the changes, or they would seem older than they are.
+// finish returns the batch. now must have been read after the changes were added, or they would seem older than they are.
 func (c *composer) finish(now time.Duration) []byte {
 	c.advanceClock(now)
 	h := header{flags: c.flags, clock: c.clock, uptime: now, position: c.position}
@@ -68,34 +69,35 @@ func (c *composer) advanceClock(now time.Duration) {
 	c.clockAt = now
 }
 
-// follow turns to another log. The one before is complete. The batch must be empty, unless the turn continues.
-func (c *composer) follow(t turn, now time.Duration) {
+// follow switches to another replication log. The previous log gets no more changes. If the new log continues the previous one,
+// the batch gets the rest of the previous log. Otherwise the batch must be empty.
+func (c *composer) follow(to logSwitch, now time.Duration) {
 	c.advanceClock(now)
-	c.rows = nil // their positions are those of the log before
-	if t.continues {
+	c.rows = nil // a snapshot under way is given up, because its rows have positions of the previous log
+	if to.continues {
 		c.addChanges(math.MaxUint64)
 	}
-	c.log, c.reader = t.log, nil
-	if !t.continues || !c.whole {
+	c.log, c.reader = to.log, nil
+	if !to.continues || !c.whole {
 		c.loseTrack()
 		return
 	}
 	var err error
-	c.reader, err = t.log.NewReader()
+	c.reader, err = to.log.NewReader()
 	if err != nil {
 		c.loseTrack()
 		return
 	}
-	c.position = replication.Position{Term: t.log.Term(), Pos: c.reader.Pos()}
+	c.position = replication.Position{Term: to.log.Term(), Pos: c.reader.Pos()}
 }
 
-// loseTrack is called when the further changes don't fit the batches so far. The next snapshot mends that.
+// loseTrack is called when the next changes don't continue the table in the files. No changes are written until a snapshot begins.
 func (c *composer) loseTrack() {
 	c.whole, c.reader, c.rows = false, nil, nil
 	c.flags &^= continues | begins | inSnapshot
 }
 
-// beginSnapshot is for the first batch of a file.
+// beginSnapshot makes the batch the first one of a snapshot. That batch must begin a file.
 func (c *composer) beginSnapshot() {
 	if c.reader == nil {
 		c.reader = c.log.NewReaderAtEnd()
@@ -125,8 +127,8 @@ func (c *composer) addChanges(last uint64) {
 	}
 }
 
-// addRows adds the next rows of the snapshot, each after the changes up to the position at which it was true. It
-// reports whether they are the last ones.
+// addRows adds the next rows of the snapshot, and reports whether they are the last ones. The table changes while its rows are
+// read, so each portion of rows follows the changes that were made before that portion was read.
 func (c *composer) addRows() (complete bool) {
 	limit := len(c.buf) + min(max(rowsPerChange*len(c.buf), leastRows), mostRows)
 	for len(c.buf) < limit {

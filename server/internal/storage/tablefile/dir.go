@@ -39,10 +39,10 @@ func (d *dir) SyncFile(name string) error {
 	return d.Dir.SyncFile(name)
 }
 
-// Remove frees the file at once if the volume may need its space for the next snapshot. Otherwise it does that slowly,
+// Remove frees the file's space at once if the next snapshot may need that space. Otherwise wal.Dir frees the space slowly,
 // which delays no flush.
 func (d *dir) Remove(name string) error {
-	size, _ := d.Size(name) // Remove reports the error
+	size, _ := d.Size(name) // the removal below reports the error
 	free, volume := d.space()
 	if volume > 0 && free < 2*size && disk.Remove(d.Path(name)) == nil {
 		return d.Sync()

@@ -18,7 +18,7 @@ import (
 const (
 	// flushWithin is how long changes for which nobody waits stay unflushed.
 	flushWithin = 25 * time.Millisecond
-	// mostUnflushed bounds the rows of a snapshot that the flush for an answer has to take along.
+	// mostUnflushed bounds the unflushed rows of a snapshot, because the flush for an answer has to flush them too.
 	mostUnflushed = 256 << 10
 
 	never = time.Duration(math.MaxInt64)
@@ -47,8 +47,8 @@ type Table interface {
 	With(shard int, f func(*locktable.Shard))
 }
 
-// File is the stored table of a node. Its owner calls Write and the other methods one at a time, with these exceptions:
-// any goroutine may call those of cluster.Disk, State, Problems and Filler, and Flush.Wait may run beside the others.
+// File is the stored table of a node. Its owner calls Write and the other methods one at a time, with two exceptions.
+// Any goroutine may call State, Problems, Filler and the methods of cluster.Disk. Flush.Wait may run beside all methods.
 type File struct {
 	inbox
 	composer composer
@@ -58,11 +58,11 @@ type File struct {
 	noteDue  bool          // the next batch has the note
 	written  progress      // of the last batch
 	flushAt  time.Duration // when the batches that nobody waits for are flushed
-	flushNow bool
-	flushing bool
-	broken   error // has happened during that flush
+	flushNow bool          // the next BeginFlush doesn't wait for flushAt
+	flushing bool          // between BeginFlush and EndFlush
+	broken   error         // a failure during that time, which EndFlush handles
 
-	markChanged atomic.Bool // by the flush of a change, since the Writer has last synced it
+	markChanged atomic.Bool // a flush of changes has moved the mark since the Writer last synced the mark
 
 	space  space
 	upkeep upkeep
@@ -74,11 +74,11 @@ type File struct {
 	measured  measurement
 }
 
-// progress is what the files have up to some batch.
+// progress says what the files contain, up to and including one batch.
 type progress struct {
 	position     replication.Position
-	serial       uint64
-	endsSnapshot bool // so the older files can go once it is flushed
+	serial       uint64 // of the last note
+	endsSnapshot bool   // a snapshot has ended, so the older files can be removed after the flush
 }
 
 // ErrDamaged says that the files have lost data.
@@ -86,7 +86,7 @@ var ErrDamaged = errors.New("it has lost data")
 
 var errCutShort = errors.New("it ends before its last write")
 
-// Open reads the files, or begins them. The File does nothing before Attach, and the saved records are to be read before its first Write.
+// Open reads the files, or creates them. The caller calls Attach, and reads the saved records, before the first Write.
 func Open(cfg Config) (*File, *cluster.Saved, error) {
 	cfg.Unit = cmp.Or(cfg.Unit, 1<<10)
 	l := new(loader)
@@ -130,15 +130,16 @@ type damage struct{ cause error }
 func (d damage) Error() string      { return ErrDamaged.Error() + ": " + d.cause.Error() }
 func (d damage) Is(want error) bool { return want == ErrDamaged }
 
-// Attach names the table. wake is called when a method of cluster.Disk has made a Write due. It must not block.
+// Attach gives the File the table for its snapshots. wake is called when a method of cluster.Disk has made a Write due. It must not block.
 func (f *File) Attach(table Table, wake func()) { f.composer.table, f.wake = table, wake }
 
-// Write writes one batch with what is due, and reports whether more is due already. It must be called when the log of
-// changes has grown, after a wake, after each EndFlush, and at the time of Due.
+// Write writes one batch with what is due, and reports whether more is due already. It must be called when the
+// replication log has grown, after a call of wake, after each EndFlush, and at the time that Due returns.
 func (f *File) Write() (more bool) {
 	now := f.cfg.Clock()
 	f.setBusy(0, now)
-	f.flushNow = f.flush.Swap(false) || f.flushNow // first: whoever has asked for it, has made its change before
+	// The request for a flush is read before the changes. The batch then has the change of whoever asked for the flush.
+	f.flushNow = f.flush.Swap(false) || f.flushNow
 	err := f.write(now)
 	if err != nil {
 		f.fail(err)
@@ -155,24 +156,26 @@ func (f *File) write(now time.Duration) error {
 		return err
 	}
 	c := &f.composer
-	turns, note := f.take()
+	switches, note := f.take()
 	f.noteDue = f.noteDue || note != c.note
-	isNews := f.noteDue && (c.log != nil || note.Serial != 0) // else a batch would renew the time of the restored note
+	// A note that was only restored causes no batch. The next start would take the time of that batch for the time at which
+	// this node was last active (sync-mode.md 4).
+	isNews := f.noteDue && (c.log != nil || note.Serial != 0)
 	c.note = note
-	beginsSnapshot := len(turns) == 0 && f.isUsable() && f.mayBeginSnapshot()
+	beginsSnapshot := len(switches) == 0 && f.isUsable() && f.mayBeginSnapshot()
 	if f.noteDue || beginsSnapshot {
 		c.begin(f.cfg.Boot, &c.note)
 	} else {
 		c.begin(f.cfg.Boot, nil)
 	}
 	empty, before := len(c.buf), c.position
-	for _, t := range turns {
-		c.follow(t, now)
+	for _, to := range switches {
+		c.follow(to, now)
 	}
 	if !f.isUsable() {
 		return nil
 	}
-	if len(turns) > 0 && !c.whole {
+	if len(switches) > 0 && !c.whole {
 		err = f.measure(now) // the table may have another size
 		if err != nil {
 			return err
@@ -205,8 +208,8 @@ func (f *File) fill() {
 	if !f.takesRows() || !c.addRows() {
 		return
 	}
-	if f.hasTurns() {
-		c.rows = nil // they may be those of another table
+	if f.hasSwitches() {
+		c.rows = nil // the table may have been replaced while its rows were read
 		return
 	}
 	c.endSnapshot()
@@ -214,10 +217,10 @@ func (f *File) fill() {
 
 func (f *File) takesRows() bool { return f.composer.rows != nil && f.wal.Unsynced() < mostUnflushed }
 
-// mayBeginSnapshot waits for the end of a flush, because the file changes.
+// mayBeginSnapshot is false during a flush, because a snapshot closes the file that is being flushed.
 func (f *File) mayBeginSnapshot() bool { return !f.flushing && f.wantsSnapshot() }
 
-// put writes the batch that the composer has.
+// put writes the batch that the composer has. changed is false for a batch that only stores the time, which needs no flush.
 func (f *File) put(changed bool) error {
 	c := &f.composer
 	err := f.reserve()
@@ -261,7 +264,7 @@ func (f *File) Due() time.Duration {
 type Flush struct {
 	wal.Sync
 	progress
-	hasChanges bool // and not only the time
+	hasChanges bool // the batches store more than the time
 }
 
 func (f *File) isFlushDue(now time.Duration) bool {
@@ -330,7 +333,7 @@ func (f *File) setBusy(which int, since time.Duration) {
 	f.busySince[which] = since
 }
 
-// State is for cluster.Member.Stored.
+// State returns the argument for cluster.Member.Stored.
 func (f *File) State(now time.Duration) cluster.DiskState {
 	f.stateMu.Lock()
 	defer f.stateMu.Unlock()
@@ -345,10 +348,10 @@ func (f *File) State(now time.Duration) cluster.DiskState {
 
 // Close writes and flushes what is left. No flush may be under way.
 func (f *File) Close() error {
-	f.noteDue = f.noteDue || f.composer.log != nil // for the time of the stop
+	f.noteDue = f.noteDue || f.composer.log != nil // so that a last batch stores the time of the stop
 	f.Write()
 	if f.wal == nil {
-		return nil // the failure is in the log
+		return nil // the failure was logged
 	}
 	return errors.Join(f.wal.SyncNow(), f.wal.Close())
 }

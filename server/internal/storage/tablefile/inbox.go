@@ -8,32 +8,33 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
-// mostTurns bounds the logs that wait for a disk which hangs.
-const mostTurns = 4
+// mostSwitches bounds the replication logs that stay in memory while the disk hangs. After more, a snapshot replaces them.
+const mostSwitches = 4
 
 // inbox is the cluster.Disk of a File. It is safe for concurrent use, and never waits for the disk.
 type inbox struct {
 	wake  func()
-	flush atomic.Bool // somebody waits for one
+	flush atomic.Bool // somebody waits for a flush
 
-	mu    sync.Mutex
-	turns []turn
-	note  cluster.Note
+	mu       sync.Mutex
+	switches []logSwitch
+	note     cluster.Note
 }
 
-// turn is the change to another log.
-type turn struct {
+// logSwitch is a call of Follow: the changes come from another replication log from now on.
+type logSwitch struct {
 	log       *replication.Log
-	continues bool
+	continues bool // the log begins with the table at which the previous log ends
 }
 
 // Follow implements cluster.Disk.
 func (in *inbox) Follow(log *replication.Log, continues bool) {
 	in.mu.Lock()
-	if !continues || len(in.turns) == mostTurns {
-		in.turns, continues = nil, false
+	if !continues || len(in.switches) == mostSwitches {
+		in.switches = nil
+		continues = false
 	}
-	in.turns = append(in.turns, turn{log, continues})
+	in.switches = append(in.switches, logSwitch{log, continues})
 	in.mu.Unlock()
 	in.wake()
 }
@@ -53,16 +54,16 @@ func (in *inbox) Flush() {
 	}
 }
 
-// take returns the turns since the last call, and the latest note.
-func (in *inbox) take() (turns []turn, note cluster.Note) {
+// take returns the switches since the last call, and the latest note.
+func (in *inbox) take() (switches []logSwitch, note cluster.Note) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	turns, in.turns = in.turns, nil
-	return turns, in.note
+	switches, in.switches = in.switches, nil
+	return switches, in.note
 }
 
-func (in *inbox) hasTurns() bool {
+func (in *inbox) hasSwitches() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return len(in.turns) > 0
+	return len(in.switches) > 0
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
-// loader finds the batches of the last whole table: its snapshot, and the changes since. They may take several times
-// the table's memory, so it keeps none of them, and reads them again for their records.
+// loader finds the batches of the last complete table: a snapshot, and the changes since. The batches may take several times
+// the table's memory, so the loader keeps only their numbers. extent.records reads the files a second time.
 type loader struct {
-	batches  int     // so far
-	table    *extent // nil: there is none
-	snapshot *extent // that has not ended yet; nil: there is none
+	batches  int     // how many were added
+	table    *extent // the last complete table; nil: there is none
+	snapshot *extent // a snapshot that has not ended yet; nil: there is none
 
 	note     storedNote
 	uptime   time.Duration // of the last batch
@@ -25,11 +25,11 @@ type loader struct {
 	err      error
 }
 
-// extent says which batches make a table. They are counted from 1.
+// extent says which batches make a table. The batches of the files are numbered from 1.
 type extent struct {
 	first, endOfSnapshot int
 	last                 int
-	header               header // of the last one
+	header               header // of the last batch
 
 	rows, changes replication.RowCount
 	bytes         int64
@@ -73,7 +73,7 @@ func (l *loader) add(data []byte) {
 	}
 }
 
-// extend adds a batch. Without withRows, its rows are those of a later snapshot.
+// extend adds a batch. withRows is false if the batch's rows belong to a later snapshot, so that only its changes count.
 func (e *extent) extend(number int, b *batch, withRows bool) {
 	e.last, e.header = number, b.header
 	for kind, records := range b.eachSection {
@@ -86,7 +86,7 @@ func (e *extent) extend(number int, b *batch, withRows bool) {
 	}
 }
 
-// has reports whether a batch belongs to the table, and whether its rows do.
+// has reports whether the changes of a batch belong to the table, and whether the rows of that batch do.
 func (e *extent) has(number int, f flags) (changes, rows bool) {
 	if number <= e.endOfSnapshot {
 		isPart := number >= e.first && f&inSnapshot != 0
@@ -95,7 +95,7 @@ func (e *extent) has(number int, f flags) (changes, rows bool) {
 	return number <= e.last && f&continues != 0, false
 }
 
-// whole is the table, or an empty extent.
+// whole returns the last complete table, or an empty extent.
 func (l *loader) whole() extent {
 	if l.table == nil {
 		return extent{}
@@ -103,7 +103,7 @@ func (l *loader) whole() extent {
 	return *l.table
 }
 
-// check follows the last add.
+// check is called after the last add. It returns why the batches make no usable table.
 func (l *loader) check() error {
 	if l.err == nil && l.table == nil && l.hadTable {
 		return errNoSnapshot
@@ -119,7 +119,7 @@ func readerOf(fs wal.FS) batchReader {
 	return func(each func([]byte)) error { return wal.Read(fs, each) }
 }
 
-// saved returns the table. The boot clock of the boot shows now.
+// saved returns the table. boot is Config.Boot, and now is the reading of Config.Clock.
 func (l *loader) saved(read batchReader, boot uint64, now time.Duration) *cluster.Saved {
 	n, table := l.note, l.whole()
 	s := &cluster.Saved{
@@ -170,7 +170,7 @@ func (e *extent) records(read batchReader, each func(*replication.Record)) error
 	return cmp.Or(err, failure)
 }
 
-// backdate gives a change the times that it has after a while.
+// backdate updates the times of a change that was written age ago: its lease and its wait have that much less left.
 func backdate(c *locktable.Change, age time.Duration) {
 	if c.Kind == locktable.LeasesExtended {
 		return

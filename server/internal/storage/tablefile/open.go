@@ -63,15 +63,15 @@ func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) 
 	return newWriter(file, files), h.withExplanations(saved), nil
 }
 
-// withExplanations has the errors of reading the records say what to do.
+// withExplanations adds advice for the operator to the errors of saved.Records.
 func (h Home) withExplanations(saved *cluster.Saved) *cluster.Saved {
 	read := saved.Records
 	saved.Records = func(each func(*replication.Record)) error { return h.explain(asDamage(read(each))) }
 	return saved
 }
 
-// Read returns the table for a node in another mode, nil if there is none. That node calls Remove when it has read
-// the records, because its changes would make the files stale.
+// Read returns the table for a node in another mode, or nil if there is none. That node doesn't update the files, so it
+// calls Remove when it has read the records.
 func (h Home) Read() (*cluster.Saved, error) {
 	if !Exists(h.StateDir) {
 		return nil, nil

@@ -20,11 +20,11 @@ const (
 // upkeep is the state of what a File does every second.
 type upkeep struct {
 	at        time.Duration // when it is due
-	flushedAt time.Duration
+	flushedAt time.Duration // when the last flush began
 	refusal   wal.RefusalWarning
 }
 
-// keepUp does what is due, and reports whether the time is to be written.
+// keepUp does the work of each second if that is due. tick asks for a batch even without changes, to store the time.
 func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 	u := &f.upkeep
 	if now < u.at {
@@ -54,11 +54,12 @@ func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 }
 
 func (f *File) removeOlderFiles() error {
-	f.space.sinceMeasured = 1 << 62
+	f.space.sinceMeasured = 1 << 62 // so that the next Write measures the volume
 	return f.wal.RemoveOlderFiles()
 }
 
-// fail gives the files up. Nobody knows what they have now, and a second flush may succeed without having written anything.
+// fail closes the files until reopen. Their content is unknown after an error, and a second flush may succeed without having
+// written anything.
 func (f *File) fail(err error) {
 	f.composer.loseTrack()
 	f.noteDue, f.flushAt = true, never
@@ -81,7 +82,7 @@ func (f *File) fail(err error) {
 	}
 }
 
-// noteRecovery is called with stateMu held, when the files have the whole table.
+// noteRecovery ends a failure. It is called with stateMu held, when the files lack nothing that the node could store.
 func (f *File) noteRecovery() {
 	if f.failure != nil {
 		f.failure, f.state.Failed = nil, false
@@ -89,7 +90,7 @@ func (f *File) noteRecovery() {
 	}
 }
 
-// reopen begins a new attempt after a failure. The table is in memory, so files that have lost data can go.
+// reopen opens the files again after a failure. It removes damaged files, because the table is still in memory.
 func (f *File) reopen(now time.Duration) error {
 	err := f.measure(now)
 	if err != nil {
@@ -116,7 +117,8 @@ func (f *File) reopen(now time.Duration) error {
 	return f.measure(now)
 }
 
-// removeAll removes the oldest file first, and the mark last. What is left in between counts as damaged, or is whole.
+// removeAll removes the oldest file first, and the mark last. After a crash in between, the remaining files either still
+// have the whole table, or count as damaged.
 func removeAll(fs wal.FS) error {
 	names, err := ownFiles(fs)
 	if err != nil || len(names) == 0 {

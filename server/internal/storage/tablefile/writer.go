@@ -15,16 +15,16 @@ type Writer struct {
 	kicked chan struct{}
 
 	mu         sync.Mutex // held while a goroutine uses the File
-	progressed func()     // nil unless Run works
+	progressed func()     // the argument of Run; nil before and after Run
 	timer      *time.Timer
-	armedAt    time.Duration
+	armedAt    time.Duration // when the timer fires
 }
 
 func newWriter(file *File, files *dir) *Writer {
 	return &Writer{File: file, files: files, kicked: make(chan struct{}, 1)}
 }
 
-// Kick reports that the log of changes has grown. It does not block.
+// Kick reports that the replication log has grown. It does not block.
 func (w *Writer) Kick() {
 	select {
 	case w.kicked <- struct{}{}:
@@ -32,8 +32,8 @@ func (w *Writer) Kick() {
 	}
 }
 
-// WriteNow is Kick for a caller that may wait for the disk. The caller writes the changes itself if it can, which is
-// quicker than waking the goroutine, and doesn't wait for a flush that is under way.
+// WriteNow is Kick for a caller that may wait for the disk. The caller writes the changes itself unless another
+// write is under way. That is quicker than waking the goroutine of Run, which may also be waiting for a flush.
 func (w *Writer) WriteNow() {
 	if !w.mu.TryLock() {
 		w.Kick()
@@ -119,7 +119,8 @@ func (w *Writer) step(progressed func()) (more bool) {
 	return true
 }
 
-// arm moves the timer only forward, which is rare. If it fires too early, the next step finds nothing to do.
+// arm sets the timer for the next Write. It resets a running timer only to an earlier time, which is rare. If the timer
+// fires too early, the next step finds nothing to do.
 func (w *Writer) arm() {
 	now, due := w.cfg.Clock(), w.Due()
 	if due < w.armedAt || w.armedAt <= now {
