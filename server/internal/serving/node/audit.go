@@ -12,6 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/history"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/outbox"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 )
 
@@ -66,7 +67,7 @@ func (c *conn) audit(op protocol.Op, key []byte, code protocol.Code) {
 
 func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
 	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr(), Stranger: !c.authorized.Load()}
-	e.Uncertain = tellsOfTable(code) && c.n.history.Split()
+	e.Uncertain = outbox.TellsOfTable(code) && c.n.history.Split()
 	if a := c.account.Load(); a != nil {
 		e.Account = a.Name
 	}
@@ -90,9 +91,9 @@ func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code
 	if c.arrival != direct && code == sh.admit.Refusal() && c.refusedAgain(key) {
 		c.shut() // behind the same address, another node may serve
 	}
-	awaitsCommit := sh.n.durability == contract.Quorum && sh.log != nil && tellsOfTable(code)
+	awaitsCommit := sh.n.durability == contract.Quorum && sh.out.Log != nil && outbox.TellsOfTable(code)
 	if awaitsCommit && sh.n.cfg.Audit.Wants(key) {
-		sh.refusals = append(sh.refusals, uncommittedRefusal{c.entryOf(op, code), bytes.Clone(key), sh.pos})
+		sh.refusals = append(sh.refusals, uncommittedRefusal{c.entryOf(op, code), bytes.Clone(key), sh.out.Pos})
 	} else {
 		c.audit(op, key, code)
 	}
@@ -154,7 +155,7 @@ func (n *Node) auditHeld(ctx context.Context) {
 		}
 		var all []held
 		sh.mu.Lock()
-		now, uncommitted := n.now(), n.durability == contract.Quorum && sh.pos > n.commits.position()
+		now, uncommitted := n.now(), n.durability == contract.Quorum && sh.out.Pos > n.commits.position()
 		uncertain := sh.table.Standby() || uncommitted || n.history.Split()
 		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
 			for _, h := range sh.table.Holders(k.Key, k.Holders) {

@@ -54,7 +54,7 @@ func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by strin
 	sh.lock(&t)
 	b, err := sh.breakLock(now, key, token, by, soft)
 	sh.deliver()
-	log, pos := sh.log, sh.pos
+	log, pos := sh.out.Log, sh.out.Pos
 	sh.unlock()
 	t.flush()
 	if err != nil || !n.durability.AnswersWait() {
@@ -66,7 +66,7 @@ func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by strin
 	// A node that is no longer active counts everything as committed.
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.log != log {
+	if sh.out.Log != log {
 		return b, ErrUncertain
 	}
 	return b, nil

@@ -168,7 +168,7 @@ func (c *conn) shut() {
 // that of an unanswered request.
 func (c *conn) closeAfterFlush() {
 	c.out.mu.Lock()
-	c.out.closed = true
+	c.out.box.Closed = true
 	c.out.mu.Unlock()
 	c.shut()
 }

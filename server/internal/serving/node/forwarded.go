@@ -104,9 +104,10 @@ func (c *conn) isYoung() bool { return c.n.now()-c.opened < youngFor }
 // Called with the shard's lock held.
 func (o *outbound) moved(sh *shard, op protocol.Op, key []byte) {
 	c := o.c
+	pos := sh.out.PosOfAnswer(locktable.Moved, 0)
 	if c.arrival == direct {
 		sh.counts.redirects++
-		o.close(protocol.AppendMoved(o.open(0), op, key, sh.active), sh.toFlush)
+		o.close(protocol.AppendMoved(o.open(pos), op, key, sh.active), sh.toFlush)
 		return
 	}
 	again := c.refusedAgain(key)
@@ -120,7 +121,7 @@ func (o *outbound) moved(sh *shard, op protocol.Op, key []byte) {
 		text = "this node can't forward the connection to the active node: see its log"
 	}
 	sh.counts.refused[protocol.CodeNoActive]++
-	o.close(protocol.AppendError(o.open(0), op, key, protocol.CodeNoActive, text), sh.toFlush)
+	o.close(protocol.AppendError(o.open(pos), op, key, protocol.CodeNoActive, text), sh.toFlush)
 }
 
 // closeForwarded lets idle clients find the active node before their next call.

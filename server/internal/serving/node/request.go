@@ -111,18 +111,12 @@ func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 		c.redirect(sh)
 		return
 	}
-	before := sh.pos
+	before := sh.out.Pos
 	code, lease := changed.Code, changed.Lease
-	sh.deliver() // the answer has to wait for the standbys to have the change
-	if sh.pos == before && tellsOfTable(code) {
-		sh.barrier()
-	}
-	var buf []byte
+	sh.deliver() // the change must be in the log before its answer can wait for it
+	buf := c.out.openForChange(sh.out.PosOfChange(before, code), code)
 	if r.Op == protocol.OpRelease && code == 0 {
-		buf = c.out.openForRelease(sh.pos, r.Token)
 		c.hasReleased = true
-	} else {
-		buf = c.out.open(sh.answerPos(code))
 	}
 	switch {
 	case code != 0:

@@ -41,16 +41,13 @@ var flushes = sync.Pool{New: func() any { return new(toFlush) }}
 // NewShard returns an empty shard with the settings of the node.
 func (t Table) NewShard(int) *locktable.Shard { return locktable.New(t.n.tableConfig) }
 
-// SetLog sets the log that changes are appended to; nil: they are not replicated. In
-// sync mode, answers about changes of earlier terms wait until the standbys in sync have
-// the table that this log begins with.
+// SetLog sets the log that changes are appended to; nil: they are not replicated.
 func (t Table) SetLog(log *replication.Log) {
 	t.n.commits.log.Store(log)
 	for _, sh := range t.n.shards {
 		sh.mu.Lock()
-		sh.log, sh.pos = log, 1
+		sh.out.SetLog(log)
 		sh.refusals = nil
-		sh.history.Discard()
 		sh.mu.Unlock()
 	}
 	t.n.commits.progressed.fire()

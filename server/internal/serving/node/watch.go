@@ -29,10 +29,7 @@ func (c *conn) watch(now locktable.Time, refusal protocol.Code) bool {
 // deliverSightings appends the answers to watches to the buffers of their connections. Called with
 // the lock held, after deliver.
 func (sh *shard) deliverSightings() {
-	sightings := sh.table.Sightings()
-	if len(sightings) > 0 {
-		sh.barrier()
-	}
+	sightings := sh.out.Sightings()
 	for i := range sightings {
 		if c := sh.n.slots.connOf(sightings[i].Session); c != nil {
 			c.out.tell(sh, &sightings[i])
@@ -44,11 +41,12 @@ func (sh *shard) deliverSightings() {
 func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
 	o.c.pending.Add(-1)
 	key := []byte(v.Key)
+	pos := sh.out.PosOfAnswer(v.Kind, v.Code)
 	switch v.Kind {
 	case locktable.Seen:
 		var buf [2 * protocol.MaxValue]byte
 		value := protocol.AppendEscaped(buf[:0], v.Value)
-		line := protocol.AppendHolder(o.open(sh.pos), key, v.Token, v.Lease, v.Holders, value)
+		line := protocol.AppendHolder(o.open(pos), key, v.Token, v.Lease, v.Holders, value)
 		o.close(o.withHolder(line, sh, key, v.Token), sh.toFlush)
 	case locktable.Moved:
 		o.moved(sh, protocol.OpWho, key)
@@ -57,7 +55,7 @@ func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
 			sh.refused(o.c, protocol.OpWho, key, v.Code)
 		}
 		text := o.c.explain(v.Code, v.Tag)
-		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, text), sh.toFlush)
+		o.close(protocol.AppendError(o.open(pos), protocol.OpWho, key, v.Code, text), sh.toFlush)
 	}
 }
 

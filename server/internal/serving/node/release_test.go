@@ -59,7 +59,7 @@ func TestReleasePassesNothingElse(t *testing.T) {
 	}
 }
 
-func TestUnplacedGrantIsNeverSentAfterTheRoleIsLost(t *testing.T) {
+func TestPostponedGrantIsNeverSentAfterTheRoleIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, log, c := holderOfAStoringNode(t)
 		c.say("A new 0 30")
@@ -72,7 +72,7 @@ func TestUnplacedGrantIsNeverSentAfterTheRoleIsLost(t *testing.T) {
 	})
 }
 
-func TestUnplacedGrantOfABrokenConnectionIsUndone(t *testing.T) {
+func TestPostponedGrantOfABrokenConnectionIsUndone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, _ := holderOfAStoringNode(t)
 		ours, theirs := net.Pipe()
