@@ -736,7 +736,7 @@ func (s *Sim) checkMode(p *process) {
 		if !p.active() {
 			s.fail("n%d has mode %v and is not active", p.n.id, p.mode)
 		}
-		if s.plan.sync && p.committed == 1<<64-1 && len(p.member.Status().InSync) > 0 {
+		if s.plan.sync && p.marks.Committed.Load() == 1<<64-1 && len(p.member.Status().InSync) > 0 {
 			s.fail("n%d has mode %v, and its answers don't wait for the standbys in sync", p.n.id, p.mode)
 		}
 	case contract.Redirect:

@@ -1,5 +1,5 @@
 // Package sim runs whole clusters in one process from one seed: the real
-// members of package cluster or of package quorum with real lock tables and logs,
+// members of package cluster or of package quorum with real lock tables, logs and outboxes,
 // in virtual time, on a network and disks that fail, with clients that do what
 // clients do at their worst. After every step it checks what must hold, and in
 // the end that a cluster that is left alone comes to rest. The same seed gives
@@ -13,6 +13,7 @@
 //   - store.go: what a process has only in sync mode: the writes and flushes of its table
 //   - quorum.go: what a process has only in quorum mode
 //   - table.go, session.go: the lock table, and clients as a node sees them
+//   - answers.go: the way of an answer through the outbox of its session
 //   - admission.go, accounts.go: limits and handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, syncfaults.go, quorumfaults.go: what goes wrong

@@ -131,7 +131,7 @@ func (s *Sim) checkKept(p *process, table map[uint64]copyOf) {
 
 // renewDebts ends the causes of the grants that the cluster has after all, as it does after a merge.
 func (s *Sim) renewDebts(p *process, table map[uint64]copyOf) {
-	if s.causeAtAnswer() != "" || min(p.store.flushed, p.committed) < p.logged() {
+	if s.causeAtAnswer() != "" || min(p.store.flushed, p.marks.Committed.Load()) < p.logged() {
 		return
 	}
 	for _, f := range s.debts {

@@ -193,33 +193,41 @@ func TestIncompatiblePeerFallsSilent(t *testing.T) {
 	}
 }
 
-// TestStaleLeader cuts off an active node that does not notice for a minute, and asks it for a held
-// key. It must not answer, as another node may have released the key since.
+// TestStaleLeader cuts off an active node that does not notice for a minute, and sends it a request that changes
+// nothing. It must not answer, as another node may have changed the table since.
 func TestStaleLeader(t *testing.T) {
-	for _, broken := range []mutant{"", staleTimeout} {
-		w := newWorld(t, 1, 3, majority)
-		w.opt.Mutant = string(broken)
-		w.nodes[0].failureTimeout = time.Minute
-		w.startAll()
-		w.run(2 * time.Second)
-		ask := func() *answer {
-			r := w.nodes[0].ask(request{op: protocol.OpAcquire, key: "k", wait: 2 * time.Second, lease: time.Minute})
-			w.run(4 * time.Second)
-			return r.answer
-		}
-		if a := ask(); a == nil || a.token == 0 {
-			t.Fatalf("the key was not granted: %+v", a)
-		}
-		for id := 1; id < 3; id++ {
-			w.split(0, id)
-		}
-		w.run(3 * time.Second)
-		if w.nodes[0].proc.mode != contract.Serve || w.nodes[1].proc.mode != contract.Serve {
-			t.Fatal("want two nodes that take themselves for active")
-		}
-		if a := ask(); (a != nil) != (broken != "") {
-			t.Errorf("with the broken rule %q the stale node's answer is %+v", broken, a)
-		}
+	t.Run("acquire", func(t *testing.T) {
+		askStaleLeader(t, request{op: protocol.OpAcquire, key: "k", wait: 2 * time.Second, lease: time.Minute})
+	})
+	t.Run("keep", func(t *testing.T) {
+		askStaleLeader(t, request{op: protocol.OpKeep, key: "free", token: 1, lease: time.Minute})
+	})
+}
+
+func askStaleLeader(t *testing.T, changesNothing request) {
+	w := newWorld(t, 1, 3, majority)
+	w.nodes[0].failureTimeout = time.Minute
+	w.startAll()
+	w.run(2 * time.Second)
+	ask := func(r request) *answer {
+		asked := w.nodes[0].ask(r)
+		w.run(4 * time.Second)
+		return asked.answer
+	}
+	a := ask(request{op: protocol.OpAcquire, key: "k", wait: 2 * time.Second, lease: time.Minute})
+	if a == nil || a.token == 0 {
+		t.Fatalf("the key was not granted: %+v", a)
+	}
+	for id := 1; id < 3; id++ {
+		w.split(0, id)
+	}
+	w.run(3 * time.Second)
+	if w.nodes[0].proc.mode != contract.Serve || w.nodes[1].proc.mode != contract.Serve {
+		t.Fatal("want two nodes that take themselves for active")
+	}
+	a = ask(changesNothing)
+	if a != nil {
+		t.Errorf("the stale node answers %+v", a)
 	}
 }
 

@@ -57,7 +57,8 @@ func TestSimulation(t *testing.T) {
 		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain",
 		"lists changed", "kept nodes forgotten", "removed nodes back",
 		"this node is no longer active: its disk is full or doesn't work", "waiting for a peer that may have locks which this node lacks",
-		"releases answered before the flush", "steps of the table's files interrupted", "writes to a full disk",
+		"releases answered before the flush", "grants that a later answer has passed",
+		"steps of the table's files interrupted", "writes to a full disk",
 		"leases checked after a downtime", "restored tables merged because of a gap", "takeovers that must not wait",
 		"confirmed changes lost: "+splitBrain, "confirmed changes lost: "+allGone, "confirmed changes lost: "+newCluster,
 	)
@@ -212,6 +213,7 @@ const (
 	lostOwner   = "has lost its owner"
 	lostChange  = "although n. has confirmed that"
 	droppedCopy = "No client has ended it"
+	tooEarly    = "before the flush|before the write|which is in sync, is at"
 	lateLease   = "later than outages and takeovers explain"
 )
 
@@ -241,10 +243,15 @@ var harm = map[mutant]string{
 	waitersAreOneRow:      "has restored another table",
 
 	tableNotFlushed: lostChange + "|it has lost data", noWaitForPeers: lostChange, hastyComeback: lostChange,
-	answerBeforeFlush:  "before the flush",
-	releaseBeforeWrite: "before the write",
-	neverSure:          "no node has served",
-	restoredLeasesRun:  "the downtime has cost it",
+	answerBeforeFlush:     "before the flush",
+	releaseBeforeWrite:    "before the write",
+	writeCommits:          "before the flush",
+	releaseAtOnce:         "before the write",
+	lastWaitCounts:        tooEarly,
+	abandonedAnswersLeave: tooEarly,
+	passedLeaseWhole:      "too long, if counted from",
+	neverSure:             "no node has served",
+	restoredLeasesRun:     "the downtime has cost it",
 
 	partialOffer: droppedCopy, standbyNotMerged: droppedCopy, greatestPermitsStay: droppedCopy,
 	silenceForgotten: "no node has served",

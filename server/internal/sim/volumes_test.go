@@ -113,7 +113,7 @@ func TestBurstsOfRenewals(t *testing.T) {
 		before := n.proc.log.Pos()
 		n.proc.log.AppendChanges(renewals)
 		n.proc.Wake(0)
-		w.until("the earlier renewals are committed", func() bool { return n.proc.committed >= before })
+		w.until("the earlier renewals are committed", func() bool { return n.proc.marks.Committed.Load() >= before })
 	}
 	w.run(time.Second)
 	if w.counts["compactions"] == 0 {
