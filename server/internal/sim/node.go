@@ -112,7 +112,7 @@ type syncMode struct {
 // initSync chooses the release of the process. It returns the stored table, or nil if that release stores none.
 func (p *process) initSync(cfg *cluster.Config) *cluster.Saved {
 	n := p.n
-	cfg.Sync = p.durability.IsSync()
+	cfg.Durability = p.durability
 	if !p.stores() {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/core/contract"
 )
 
 // These steps are for the tests that lead a world by hand, because they need a loop, a message out of the blue, or
@@ -23,7 +25,7 @@ func running(t *testing.T, nodes int, opts ...func(*world)) *world {
 	return w
 }
 
-func syncMode(w *world) { w.cfg.Sync = true }
+func syncMode(w *world) { w.cfg.Durability = contract.Standbys }
 
 // withLists gives the nodes these lists of peers.
 func withLists(lists ...string) func(*world) {

@@ -142,7 +142,7 @@ func (l *Loop) memberConfig() cluster.Config {
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout:   cfg.StopTimeout * 9 / 10, // the rest is left to answer the clients
 		FailbackDelay: cfg.FailbackDelay,
-		Sync:          cfg.Durability.IsSync(),
+		Durability:    cfg.Durability,
 		SyncTimeout:   cfg.LagTimeout(),
 		Known:         replication.Epoch(cfg.Store.Known()),
 		Version:       version, MaxVersion: cfg.MaxVersion,
