@@ -19,31 +19,35 @@ type request struct {
 func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	m.advanceClock(now)
 	defer m.step()
-	switch {
-	case m.role != contract.Active:
+	if m.term == nil {
 		return 0, contract.ErrNotActive
-	case to == int(m.cfg.Self):
-		return m.cfg.Self, nil
 	}
-	p := m.best(m.closeBehind)
+	return m.term.takeRequest(to)
+}
+
+func (t *term) takeRequest(to int) (id uint8, err error) {
+	if to == int(t.cfg.Self) {
+		return t.cfg.Self, nil
+	}
+	p := t.peers.first(t.canSucceed)
 	if to != contract.AnyNode {
-		if to < 0 || to > contract.MaxID || m.byID[to] == nil {
+		p = t.peers.first(func(p *peer) bool { return int(p.id) == to })
+		if p == nil {
 			return 0, fmt.Errorf("there is no node with the id %d in the active node's --peers: name a node of that list", to)
 		}
-		p = m.byID[to]
-		if why := cmp.Or(m.ineligible(p), m.lacks(p)); why != "" {
+		if why := cmp.Or(p.ineligible(), t.lacks(p)); why != "" {
 			return 0, fmt.Errorf("node %d %s", to, why)
 		}
 	} else if p == nil {
-		return 0, errors.New(m.noSuccessor())
+		return 0, errors.New(t.noSuccessor())
 	}
-	m.handoffs.request = &request{p, m.now + contract.RequestLasts}
+	t.giver.request = &request{p, t.now + contract.RequestLasts}
 	return p.id, nil
 }
 
 // requested is the successor that an operator has asked for, nil if there is none.
-func (m *Member) requested() *peer {
-	if r := m.handoffs.request; r != nil && m.now < r.until && m.ineligible(r.to) == "" {
+func (t *term) requested() *peer {
+	if r := t.giver.request; r != nil && t.now < r.until && r.to.isEligible() {
 		return r.to
 	}
 	return nil

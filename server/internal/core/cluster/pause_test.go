@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
-	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
 // After a pause, any event may come before the next tick. An active node must hold its clients from the first one on.
@@ -15,7 +14,7 @@ func TestEachEventNoticesAPause(t *testing.T) {
 		"an epoch is stored": func(n *node) { n.m.StoredEpoch(n.w.now, n.disk, nil) },
 		"an epoch is taken":  func(n *node) { n.took(nil) },
 		"a dial has failed":  func(n *node) { n.m.DialFailed(n.w.now, 1, false, false) },
-		"a frame has come":   func(n *node) { n.m.streamed(n.w.now, 1, replication.Epoch{}, nil) },
+		"a frame has come":   func(n *node) { n.m.receiveFrame(n.w.now, 1, nil) },
 	} {
 		w := running(t, 2)
 		active := w.nodes[0]

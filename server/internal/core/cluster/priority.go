@@ -12,29 +12,27 @@ func (p *peer) lists(id uint8) bool {
 	return found || p.peers == nil
 }
 
-// isListed reports whether the peer is in this node's list.
-func (m *Member) isListed(p *peer) bool { return p.rank < len(m.cfg.Peers) }
-
-// yieldsTo reports whether the peer stays active if both nodes are. The peer comes to the opposite result.
-func (m *Member) yieldsTo(p *peer) bool {
+// prevails reports whether the peer stays active if both nodes are. The peer comes to the opposite result.
+func (p *peer) prevails() bool {
+	self := p.local.cfg.Self
 	switch {
-	case p.lists(m.cfg.Self):
-		return p.rank < m.rank
-	case m.isListed(p):
+	case p.lists(self):
+		return p.rank < p.local.rank
+	case p.isListed():
 		return true // it gives this node the lowest priority
 	}
-	return p.id > m.cfg.Self // a new node usually has a higher id than the node that it replaces
+	return p.id > self // a new node usually has a higher id than the node that it replaces
 }
 
 // electionRank is the rank of a node in an election; listRank is the one in this node's list. The more lists lack a
-// node, the later it comes. All nodes that reach each other come to the same order, which yieldsTo doesn't give for more
+// node, the later it comes. All nodes that reach each other come to the same order, which prevails doesn't give for more
 // than two nodes.
-func (m *Member) electionRank(id uint8, listRank int) int {
+func (s *standby) electionRank(id uint8, listRank int) int {
 	lacking := 0
-	if listRank >= len(m.cfg.Peers) {
+	if listRank >= len(s.cfg.Peers) {
 		lacking++
 	}
-	for _, p := range m.peers {
+	for _, p := range s.peers {
 		if p.usable() && !p.lists(id) {
 			lacking++
 		}
@@ -49,7 +47,7 @@ func (m *Member) electionRank(id uint8, listRank int) int {
 // replacement would never connect otherwise, and both could stay active.
 func (m *Member) addPeersOf(p *peer) {
 	for _, other := range p.peers {
-		unknown := other.ID != m.cfg.Self && m.byID[other.ID] == nil
+		unknown := other.ID != m.cfg.Self && m.peers.byID(other.ID) == nil
 		if unknown && !p.mismatch && p.state.Reach&bit(other.ID) != 0 {
 			m.addUnlisted(other.ID).advertise = other.Addr
 		}

@@ -61,7 +61,7 @@ func TestOnlyAnActiveNodeRaisesItsPeersToTheOldestVersion(t *testing.T) {
 	}
 	w.tick(w.cfg.StartupTimeout, true)
 	w.wantVersions("node 0 is active", 3, 3, 0)
-	if told := w.nodes[1].m.byID[0].toldVersion; told != 0 {
+	if told := w.nodes[1].m.peers.byID(0).toldVersion; told != 0 {
 		t.Errorf("the standby has announced version %d", told)
 	}
 	w.nodes[0].restartAs(4)
