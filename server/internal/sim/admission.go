@@ -40,16 +40,7 @@ func (p *process) initAdmission() {
 // noteVersion stores the member's cluster version, as the epoch file does.
 func (p *process) noteVersion() { p.n.version = p.member.Version() }
 
-// resumeSoon admits the deferred acquires that are due. A real node does so before it unlocks the shard. Here the
-// member may be in the middle of a call, so other events can come first.
-func (sh *shard) resumeSoon() {
-	if sh.resumes || sh.admit.Due() == nil {
-		return
-	}
-	sh.resumes = true
-	sh.p.s.after(0, func() { sh.p.deliver(sh.resume) })
-}
-
+// resume admits the deferred acquires that are due.
 func (sh *shard) resume() {
 	p := sh.p
 	for line := sh.admit.Due(); line != nil; line = sh.admit.Due() {
@@ -65,9 +56,6 @@ func (sh *shard) resume() {
 		p.admitting = nil
 		p.view.refused(r)
 	}
-	sh.resumes = false
-	p.kick()
-	sh.arm()
 }
 
 // faultFull fills the disk or the memory of a node for a time.
