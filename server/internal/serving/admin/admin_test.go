@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -98,9 +97,9 @@ func get(h http.Handler, method, path string) (int, string, http.Header) {
 // connection stays open.
 func connect(t *testing.T, n *node.Node, answers int, lines string) {
 	t.Helper()
-	ours, theirs := net.Pipe()
-	if !n.ServeConn(theirs) {
-		t.Fatal("no room for a connection")
+	ours, refusal := n.Gateway(nil).Local()
+	if refusal != 0 {
+		t.Fatalf("the node refuses the connection with %v", refusal)
 	}
 	t.Cleanup(func() { ours.Close() })
 	ours.SetDeadline(time.Now().Add(20 * time.Second))

@@ -98,9 +98,9 @@ func (w *world) route(active string) {
 }
 
 func (w *world) Local() (net.Conn, protocol.Code) {
-	ours, theirs := net.Pipe()
-	if !w.node.ServeConn(theirs) {
-		return nil, protocol.CodeLimit
+	ours, refusal := w.node.Gateway(nil).Local()
+	if refusal != 0 {
+		return nil, refusal
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -58,13 +58,6 @@ func (l *Lister) Ages() Ages {
 	return ages
 }
 
-// Oldest returns the age of the oldest grant that is no record, and that of the oldest request at
-// the head of a queue; 0 if there is none. In a large table it waits for a scan if there is no recent one.
-func (l *Lister) Oldest() (grant, waiter time.Duration) {
-	found, _, _ := l.findTop(context.Background(), Selection{}, 0, Viewer{Wait: true}) // only a context makes it fail
-	return l.table.ageOfGrant(found), l.table.ageOfWaiter(found)
-}
-
 func (t table) ageOfGrant(found *findings) time.Duration {
 	return t.ageOf(&found.grant, func(h *locktable.Holding) bool { return h.Since == found.grant.since && !h.Record })
 }

@@ -75,19 +75,6 @@ func TestTheOldestJobIsNoLeaderAndNoRecord(t *testing.T) {
 	})
 }
 
-func TestOldestWaitsForAScan(t *testing.T) {
-	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
-		table.hold("hangs")
-		time.Sleep(time.Minute)
-		table.hold("hangs")
-		table.fill()
-		time.Sleep(time.Second)
-		if grant, waiter := l.Oldest(); grant != time.Minute+time.Second || waiter != time.Second {
-			t.Errorf("the oldest grant is %v old, the oldest waiter %v", grant, waiter)
-		}
-	})
-}
-
 func TestAgesOfATableThatIsLargeFromTheStart(t *testing.T) {
 	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
 		table.fill()

@@ -191,7 +191,7 @@ func TestKeysAndTop(t *testing.T) {
 				b.say(fmt.Sprintf("A k%03d 60 600", i))
 			}
 		}
-		busiest, longest, err := n.Top(ctx, TopQuery{Most: 20, Waiters: 3})
+		busiest, longest, _, err := n.RecentTop(ctx, TopQuery{Most: 20, Waiters: 3}, Viewer{Wait: true})
 		if err != nil || len(busiest) != 20 || len(longest) != 20 {
 			t.Fatal(len(busiest), len(longest), err)
 		}
@@ -203,7 +203,7 @@ func TestKeysAndTop(t *testing.T) {
 				t.Errorf("number %d of the longest is %s, since %v", i, k.Key, k.Since.Sub(start))
 			}
 		}
-		busiest, longest, err = n.Top(ctx, TopQuery{Prefix: []byte("k02"), Most: 3})
+		busiest, longest, _, err = n.RecentTop(ctx, TopQuery{Prefix: []byte("k02"), Most: 3}, Viewer{Wait: true})
 		if err != nil || len(busiest) != 3 || string(busiest[0].Key) != "k029" || len(busiest[0].Waiters) > 0 ||
 			len(longest) != 3 || string(longest[0].Key) != "k020" {
 			t.Errorf("those that begin with k02: %+v, %+v, %v", busiest, longest, err)

@@ -26,7 +26,7 @@ type Query struct {
 	Only func(key []byte) bool // leaves other keys out; may be nil
 }
 
-// TopQuery says which keys Top returns.
+// TopQuery says which keys RecentTop returns.
 type TopQuery struct {
 	Prefix  []byte
 	Most    int // how many busiest and how many longest
@@ -89,14 +89,9 @@ func (n *Node) fillPage(q Query, candidates listing.Candidates) (page []Key, nex
 	return page, candidates.Next(nil)
 }
 
-// Top returns the keys with the most waiters, and those that have been held for the longest
-// time. In a large table they are chosen by a recent scan, unless the query has Only or a Most above 100.
-func (n *Node) Top(ctx context.Context, q TopQuery) (busiest, longest []Key, err error) {
-	busiest, longest, _, err = n.RecentTop(ctx, q, Viewer{Wait: true})
-	return busiest, longest, err
-}
-
-// RecentTop is Top for a viewer. A scan only chooses the keys: what is told of each key is current.
+// RecentTop returns the keys with the most waiters, and those that have been held for the longest time. In a large table
+// a recent scan chooses them, unless the query has a Most above 100, or an Only without an account. What is told of each
+// key is current.
 func (n *Node) RecentTop(ctx context.Context, q TopQuery, by Viewer) (busiest, longest []Key, scan Scan, err error) {
 	of := listing.Selection{Prefix: q.Prefix, Only: q.Only}
 	byQueue, byAge, chosenBy, err := n.lister.Top(ctx, of, q.Most, listing.Viewer(by))
@@ -152,10 +147,6 @@ type Ages struct {
 // Ages never waits for a scan of a large table. If the grant or request that the last scan has found is still
 // there, its age is current. Otherwise the age is the one that the scan has seen.
 func (n *Node) Ages() Ages { return Ages(n.lister.Ages()) }
-
-// Oldest returns the age of the oldest grant that is no record, and that of the oldest request at
-// the head of a queue; 0 if there is none. In a large table it waits for a scan if there is no recent one.
-func (n *Node) Oldest() (grant, waiter time.Duration) { return n.lister.Oldest() }
 
 // listedTable is the listing.Table of a node.
 type listedTable struct{ Table }

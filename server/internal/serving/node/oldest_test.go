@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Oldest shows a job that hangs, and one that waits for it, while other keys come and go.
+// The ages show a job that hangs, and one that waits for it, while other keys come and go.
 func TestOldest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{})
 		want := func(grant, waiter time.Duration) {
 			t.Helper()
-			if g, w := n.Oldest(); g != grant || w != waiter {
-				t.Errorf("the oldest grant is %v old, the oldest waiter %v; want %v and %v", g, w, grant, waiter)
+			ages := n.Ages()
+			if *ages.Grant != grant || *ages.Waiter != waiter {
+				t.Errorf("the oldest grant is %v old, the oldest waiter %v; want %v and %v", *ages.Grant, *ages.Waiter, grant, waiter)
 			}
 		}
 		want(0, 0)

@@ -71,7 +71,7 @@ func TestARecordIsNoOldGrant(t *testing.T) {
 		c.hear("A k 1 30")
 		c.hear("F k 1 3600")
 		time.Sleep(time.Minute)
-		if age, _ := n.Oldest(); age != 0 {
+		if age := *n.Ages().Grant; age != 0 {
 			t.Errorf("the oldest grant is %v old", age)
 		}
 		if k, _ := n.Key([]byte("k"), 0); k.Value != "two words" || !k.Record {
