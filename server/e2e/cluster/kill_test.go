@@ -11,8 +11,8 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// tooLong is a generous limit for a failover. stile-failover checks the real
-// targets.
+// tooLong is a generous limit for a failover. The benchmarks measure the real
+// times.
 const tooLong = 2 * time.Second
 
 // holder is a grant that is held through what happens.
