@@ -1,4 +1,4 @@
-# One pull request a month for each ecosystem. server/deploy/dependabot_test.go fails if a manifest is missing here.
+# One pull request a month for each ecosystem. Add the directory of each new manifest here.
 # The release process sets the versions of Stile's own packages and images.
 version: 2
 updates:

@@ -253,3 +253,18 @@ func TestFilesOfTheComposeGuideAreIgnored(t *testing.T) {
 		}
 	}
 }
+
+// makeTargets are the targets of the Makefile.
+func makeTargets(t *testing.T) map[string]bool {
+	t.Helper()
+	targets := map[string]bool{}
+	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z -]*):(?:[^=]|$)`).FindAllStringSubmatch(read(t, "../../Makefile"), -1) {
+		for _, name := range strings.Fields(m[1]) {
+			targets[name] = true
+		}
+	}
+	if !targets["build"] || !targets["test"] {
+		t.Fatalf("the targets of the Makefile are not understood: %v", targets)
+	}
+	return targets
+}

@@ -13,7 +13,6 @@ require (
 	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/stile-lock/stile/server v1.0.0
 	github.com/stile-lock/stile/tools v1.0.0
-	go.yaml.in/yaml/v3 v3.0.6
 	k8s.io/api v0.38.0
 	k8s.io/apimachinery v0.38.0
 	sigs.k8s.io/yaml v1.6.0
@@ -46,6 +45,7 @@ require (
 	github.com/xhit/go-str2duration/v2 v2.1.0 // indirect
 	github.com/zeebo/xxh3 v1.2.1 // indirect
 	go.yaml.in/yaml/v2 v2.4.4 // indirect
+	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	go.yaml.in/yaml/v4 v4.0.0 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
 	golang.org/x/net v0.65.0 // indirect
