@@ -173,7 +173,7 @@ func TestSlowLine(t *testing.T) {
 	calm := c.latency(1, 500*time.Millisecond)
 	from := time.Now()
 	c.Net.Throttle(1, 3, 100<<10)
-	b, err := rig.StartBulk(c.Node(1), strings.Repeat("long", 60), 3, 64)
+	b, err := StartBulk(c.Node(1), strings.Repeat("long", 60), 3, 64)
 	ok(t, err)
 	slow := c.latency(1, 5*time.Second)
 	b.Stop()

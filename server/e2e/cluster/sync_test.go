@@ -15,7 +15,7 @@ func TestSyncKill(t *testing.T) {
 	l := c.load()
 	for id := 1; id <= 2; id++ {
 		before := c.status(id).Held
-		b, err := rig.StartBulk(c.Node(id), "bulk", 3, 32)
+		b, err := StartBulk(c.Node(id), "bulk", 3, 32)
 		ok(t, err)
 		time.Sleep(500 * time.Millisecond)
 		until(t, "there are enough grants to judge by", func() bool { return c.status(id).Held > before+300 })

@@ -1,10 +1,12 @@
-package rig
+package cluster
 
 import (
 	"fmt"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // Bulk acquires distinct keys as fast as a node grants them, and releases every
@@ -16,7 +18,7 @@ type Bulk struct {
 }
 
 type bulkConn struct {
-	*Conn
+	*rig.Conn
 	window chan struct{}
 	keys   map[string]*bulkKey
 }
@@ -32,10 +34,10 @@ const bulkLease = 5 * time.Minute
 
 // StartBulk opens conns connections to the node, each with up to window unanswered
 // requests.
-func StartBulk(n *Node, prefix string, conns, window int) (*Bulk, error) {
+func StartBulk(n *rig.Node, prefix string, conns, window int) (*Bulk, error) {
 	b := &Bulk{prefix: prefix}
 	for i := range conns {
-		conn, err := Dial(n.Advertise)
+		conn, err := rig.Dial(n.Advertise)
 		if err != nil {
 			b.Stop()
 			return nil, err
@@ -62,11 +64,11 @@ func (c *bulkConn) read() {
 	defer c.Close()
 	granted := 0
 	for {
-		line, err := c.Read(Patience)
+		line, err := c.Read(rig.Patience)
 		if err != nil {
 			break
 		}
-		if key, token, ok := Granted(line); ok {
+		if key, token, ok := rig.Granted(line); ok {
 			k := &bulkKey{token: token}
 			c.keys[key] = k
 			if granted++; granted%2 == 0 {
@@ -111,8 +113,8 @@ type Lost struct {
 }
 
 // Lost checks every key at the node, and releases the held ones.
-func (b *Bulk) Lost(n *Node) (l Lost, err error) {
-	conn, err := Dial(n.Advertise)
+func (b *Bulk) Lost(n *rig.Node) (l Lost, err error) {
+	conn, err := rig.Dial(n.Advertise)
 	if err != nil {
 		return l, err
 	}
@@ -126,7 +128,7 @@ func (b *Bulk) Lost(n *Node) (l Lost, err error) {
 			}
 		}
 		for range lines {
-			answer, err := conn.Read(Patience)
+			answer, err := conn.Read(rig.Patience)
 			if err != nil {
 				return err
 			}
