@@ -164,11 +164,3 @@ func (b *Bulk) Lost(n *rig.Node) (l Lost, err error) {
 	}
 	return l, flush()
 }
-
-// Add adds the counts of o.
-func (l *Lost) Add(o Lost) {
-	l.Grants += o.Grants
-	l.Releases += o.Releases
-	l.LostGrants += o.LostGrants
-	l.LostReleases += o.LostReleases
-}

@@ -125,7 +125,6 @@ func (r *round) async(nodes int, flags ...string) server {
 	return r.stile(nodes, append([]string{"--replication", "async"}, flags...)...)
 }
 
-func (r *round) redis() server  { return keyValueServer(r.Redis) }
 func (r *round) valkey() server { return keyValueServer(r.Valkey) }
 
 // keyValueServer is Redis or Valkey. It writes nothing to the disk, like Stile in async mode.

@@ -141,7 +141,7 @@ func TestRedisAndEtcd(t *testing.T) {
 	for _, c := range []struct {
 		server
 		driver
-	}{{r.redis(), raw(load.Redis{})}, {r.valkey(), raw(load.Valkey{})}, {r.etcd(1), throughEtcd}} {
+	}{{keyValueServer(r.Redis), raw(load.Redis{})}, {r.valkey(), raw(load.Valkey{})}, {r.etcd(1), throughEtcd}} {
 		t.Run(filepath.Base(c.program), func(t *testing.T) {
 			need.InPath(t, c.program)
 			p := load.Plan{Connections: 2, Depth: 2, Contended: 0.5, HotKeys: 1, Cancel: 0.5, Hold: 5 * time.Millisecond}
