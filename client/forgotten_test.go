@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"testing"
 	"time"
@@ -31,19 +32,30 @@ func passWithCollections() {
 func TestDefaultRenewal(t *testing.T) {
 	ended, end := context.WithCancel(bg)
 	end()
+	keep := func(_ *Client, l *Lock) error { return l.Keep(bg, time.Minute) }
+	keepBadLease := func(_ *Client, l *Lock) error { return l.Keep(bg, -1) }
+	keepByToken := func(c *Client, l *Lock) error {
+		_, _, err := c.Keep(bg, "k", l.Token(), time.Minute)
+		return err
+	}
+	renew := func(_ *Client, l *Lock) error {
+		l.Renew(ended)
+		return nil
+	}
 	for name, test := range map[string]struct {
-		opts  []AcquireOption
-		then  func(c *Client, l *Lock)
-		lasts bool
+		opts    []AcquireOption
+		then    func(c *Client, l *Lock) error
+		refusal error // of then
+		lasts   bool
 	}{
 		"no option":      {lasts: true},
 		"Lease(0)":       {opts: []AcquireOption{Lease(0)}, lasts: true},
 		"a lease":        {opts: []AcquireOption{Lease(30 * time.Second)}},
-		"Keep":           {then: func(_ *Client, l *Lock) { _ = l.Keep(bg, time.Minute) }},
-		"a refused Keep": {then: func(_ *Client, l *Lock) { _ = l.Keep(bg, -1) }, lasts: true},
-		"Keep by token":  {then: func(c *Client, l *Lock) { _, _, _ = c.Keep(bg, "k", l.Token(), time.Minute) }},
-		"Renew":          {then: func(_ *Client, l *Lock) { l.Renew(ended) }},
-		"Renewed, Keep":  {opts: []AcquireOption{Renewed()}, then: func(_ *Client, l *Lock) { _ = l.Keep(bg, time.Minute) }, lasts: true},
+		"Keep":           {then: keep},
+		"a refused Keep": {then: keepBadLease, refusal: ErrInvalid, lasts: true},
+		"Keep by token":  {then: keepByToken},
+		"Renew":          {then: renew},
+		"Renewed, Keep":  {opts: []AcquireOption{Renewed()}, then: keep, lasts: true},
 	} {
 		for call, acquire := range handles {
 			t.Run(name+"/"+call, func(t *testing.T) {
@@ -53,7 +65,10 @@ func TestDefaultRenewal(t *testing.T) {
 					l, err := acquire(c, test.opts...)
 					check(t, err)
 					if test.then != nil {
-						test.then(c, l)
+						err = test.then(c, l)
+					}
+					if !errors.Is(err, test.refusal) {
+						t.Fatalf("the call returns %v, want %v", err, test.refusal)
 					}
 					time.Sleep(5 * time.Minute)
 					cause := context.Cause(l.Context())

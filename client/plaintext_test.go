@@ -85,6 +85,10 @@ func TestACallFailsAtOnceIfEveryAddressIsRefused(t *testing.T) {
 			c := w.client("10.0.0.1:1,10.0.0.2:1", Secret("sesame"), lookingUp(0), RetryFor(time.Hour))
 			defer time.AfterFunc(time.Second, func() { _ = c.Close() }).Stop()
 			err := call(c)
+			if err == nil {
+				t.Errorf("%s succeeds", name)
+				return
+			}
 			namesBoth := strings.Contains(err.Error(), "use TLS") && strings.Contains(err.Error(), "option plaintext")
 			if !errors.Is(err, ErrNoConnection) || !namesBoth || w.ms() > 100 {
 				t.Errorf("%s, after %d ms: %v", name, w.ms(), err)

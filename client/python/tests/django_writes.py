@@ -74,6 +74,11 @@ def limit_of(lock: stile.Lock) -> float:
     return lock._grant._hold_until
 
 
+def commit_within(seconds: float) -> contextlib.AbstractContextManager[object]:
+    """Shortens the 60 s for which a lock waits for the commit, for the blocks that end meanwhile."""
+    return mock.patch("stile_lock._handle.COMMIT_WITHIN", seconds)
+
+
 def write(*_: object, using: str = "default") -> None:
     connections[using].cursor().execute("UPDATE account SET balance = balance + 1")
 
@@ -211,8 +216,7 @@ class WithCommits(unittest.TestCase):
 
     def test_a_late_commit_fails(self) -> None:
         ways_out = r"lock 'a' was lost: .* 60 s later.*hold_until_commit.*release\(\)"
-        short_limit = mock.patch("stile_lock._handle.COMMIT_WITHIN", 0.05)
-        with short_limit, pytest.raises(stile.LeaseLost, match=ways_out), transaction.atomic():
+        with commit_within(0.05), pytest.raises(stile.LeaseLost, match=ways_out), transaction.atomic():
             assert block().lost.wait(30)
         assert balance() == 0
 
@@ -221,18 +225,29 @@ class WithCommits(unittest.TestCase):
             assert block(max_hold=0.3).lost.wait(30)
         assert balance() == 0
 
-    def test_a_later_block_suspends_the_limit_and_only_a_write_renews_it(self) -> None:
-        with transaction.atomic():
-            began = time.monotonic()
-            first = block()
-            limit = limit_of(first)
-            assert began + 60 <= limit <= time.monotonic() + 60
+    def test_a_later_block_suspends_the_limit_and_a_read_does_not_renew_it(self) -> None:
+        with pytest.raises(stile.LeaseLost, match="still open"), transaction.atomic():
+            with commit_within(1):
+                first = block()
             with locks.lock("a", wait=0):
-                assert limit_of(first) == math.inf
+                assert not first.lost.wait(1.2), "the limit has passed, but the block still runs"
                 read()
-            assert limit_of(first) == limit
+            assert first.lost.wait(30), "a renewed limit would last 60 s"
+        assert balance() == 0
+
+    def test_a_later_write_renews_the_limit(self) -> None:
+        with transaction.atomic():
+            with commit_within(1):
+                first = block()
             block()
-            assert limit < limit_of(first) <= time.monotonic() + 60
+            assert not first.lost.wait(1.2)
+        assert balance() == 2
+        with pytest.raises(stile.LeaseLost, match="still open"), transaction.atomic():
+            first = block()
+            with commit_within(0.05):
+                block()
+            assert first.lost.wait(30), "the renewed limit ends too"
+        assert balance() == 2
 
     def test_hold_until_commit_has_no_limit(self) -> None:
         with transaction.atomic():
