@@ -97,8 +97,15 @@ func (c *Client) Missing(expected string, err error, notes ...string) error {
 		seen = append(seen, "it received "+a.Text)
 	}
 	failure := c.w.Fail(expected+" on "+c.Name, strings.Join(append(seen, notes...), "; "))
-	// A long stall can end a lease or cause a failover, after which a request may rightly wait.
-	if silent, isSilent := errors.AsType[Silent](err); isSilent && silent.For > suite.Quiet && c.w.Stalled() < suite.Stalled {
+	silent, isSilent := errors.AsType[Silent](err)
+	if !isSilent {
+		return failure
+	}
+	// A short stall of this machine can't explain a long wait for an answer, so such a wait is marked as overdue.
+	// A long stall can: it may end a lease or cause a failover, after which the server rightly lets the request wait.
+	hasWaitedLong := silent.For > suite.Quiet
+	hadLongStall := c.w.Stalled() >= suite.Stalled
+	if hasWaitedLong && !hadLongStall {
 		return stalled.Overdue(silent.For, failure)
 	}
 	return failure

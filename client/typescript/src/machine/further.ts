@@ -1,4 +1,4 @@
-/** The connections to one address that exist only while its own are full (SPEC.md 13.16). */
+/** Further connections, which the client opens to an address while the first connection to that address is full (SPEC.md 13.16). */
 import type { Address } from "./address.js";
 import type { Conn } from "./conn.js";
 import { Endpoint, type EndpointHost } from "./endpoint.js";
@@ -6,14 +6,15 @@ import { Timer } from "./timers.js";
 
 const CLOSE_IDLE_AFTER = 10_000;
 
-/** A call that waits for a place. */
+/** A call that waits until a connection can take another request. */
 export interface Waiter {
 	route(now: number): void;
 }
 
-export class Further {
+/** The further connections to one address, and the calls that wait for them. */
+export class FurtherConnections {
 	readonly waiting = new Set<Waiter>();
-	/** One whose dial has failed is used again, so that its backoff applies. */
+	/** An endpoint whose dial has failed is used again, so that its backoff applies. */
 	readonly endpoints: Endpoint[] = [];
 	private readonly sweep: Timer;
 
@@ -34,9 +35,18 @@ export class Further {
 		return this.endpoints.filter(({ conn, dialling }) => conn || dialling).length;
 	}
 
-	/** Why a dial has failed since this count of `Machine.dialsEnded`, unless another is under way. */
-	failureSince(dials: number): string | undefined {
-		return this.isDialling ? undefined : this.endpoints.find(({ failures, ended }) => failures > 0 && ended > dials)?.state;
+	/**
+	 * Returns the error of a dial that has failed after a given moment. Returns undefined if no dial has failed, or if a dial
+	 * is still under way and may succeed.
+	 *
+	 * @param dialsEnded the value that the counter `Machine.dialsEnded` had at that moment
+	 */
+	failureSince(dialsEnded: number): string | undefined {
+		if (this.isDialling) {
+			return undefined;
+		}
+		const failed = this.endpoints.find(({ failures, ended }) => failures > 0 && ended > dialsEnded);
+		return failed?.state;
 	}
 
 	find(suits: (conn: Conn) => boolean): Conn | undefined {

@@ -19,13 +19,18 @@ class Count:
 
 
 class Repeats:
-    """Any thread may use it. It has no mutex, since a signal handler could keep that from the I/O thread."""
+    """Admits MAX_SIMILAR warnings with the same text in each PERIOD, and counts the warnings that it leaves out.
 
-    def __init__(self, report: Callable[[str, int], None]) -> None:
-        """report gets a text, and the number of its warnings that were left out."""
-        self._report = report
+    Any thread may use this object. It has no mutex, because a signal handler could interrupt the mutex's holder
+    and so block the I/O thread.
+    """
+
+    def __init__(self, log_left_out: Callable[[str, int], None]) -> None:
+        """log_left_out is called with a text, and with the number of warnings of that text that were left out."""
+        self._log_left_out = log_left_out
         self._counts: dict[str, Count] = {}
-        self.set_timer: Callable[[float], None] = lambda when: None  # has `report` called at that time
+        # The driver replaces this with a function that sets a timer, which calls the method `report` at `when`.
+        self.set_timer: Callable[[float], None] = lambda when: None
 
     def admits(self, text: str, now: float) -> bool:
         """Counts a warning, and returns whether to log it. text is its format, without the values."""
@@ -42,7 +47,7 @@ class Repeats:
         return False
 
     def report(self, now: float = NEVER) -> None:
-        """Reports the periods that have ended by then; by default all."""
+        """Logs how many warnings were left out in each period that has ended by `now`, or by default in all periods."""
         for text, count in self._counts.copy().items():
             if now >= count.ends:
                 self._report_one(text, count)
@@ -53,4 +58,4 @@ class Repeats:
     def _report_one(self, text: str, count: Count) -> None:
         left_out, count.left_out = count.left_out, 0
         if left_out:
-            self._report(text, left_out)
+            self._log_left_out(text, left_out)

@@ -12,10 +12,10 @@ import (
 )
 
 // parseAnySpelling parses a command line whose flags may be spelled like --no_wait. Only the parser knows where
-// the arguments of a job begin, so a flag gets the name of the manual only after the parser has refused it.
+// the arguments of a job begin, so a flag is renamed to its documented spelling only after the parser has refused it.
 func parseAnySpelling(c *CLI, args []string, opts ...kong.Option) (*kong.Kong, *kong.Context, error) {
 	args = slices.Clone(args)
-	typedAs := map[string][]string{}
+	corrected := map[string][]string{}
 	for {
 		*c = CLI{}
 		parser, err := New(c, opts...)
@@ -24,7 +24,7 @@ func parseAnySpelling(c *CLI, args []string, opts ...kong.Option) (*kong.Kong, *
 		}
 		command, err := parser.Parse(args)
 		if err == nil {
-			return parser, command, checkSpellings(typedAs, givenFlags(command))
+			return parser, command, checkSpellings(corrected, givenFlags(command))
 		}
 		typed, name := otherSpelling(err)
 		at := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg+"=", "--"+typed+"=") })
@@ -32,11 +32,14 @@ func parseAnySpelling(c *CLI, args []string, opts ...kong.Option) (*kong.Kong, *
 			return parser, command, err
 		}
 		args[at] = strings.Replace(args[at], typed, name, 1)
-		typedAs[name] = append(typedAs[name], typed)
+		corrected[name] = append(corrected[name], typed)
 	}
 }
 
-// otherSpelling returns the unknown flag of an error, and the flag that it means. They are equal if there is none.
+// otherSpelling returns the flag that the parser has refused as unknown, and the documented spelling of that flag, such
+// as no_wait and no-wait. The two results are equal if there is nothing to correct.
+//
+// Kong names the unknown flag only in the text of its error: "unknown flag --no_wait, did you mean …".
 func otherSpelling(err error) (typed, name string) {
 	parse, ofParser := errors.AsType[*kong.ParseError](err)
 	mistake, _, _ := strings.Cut(err.Error(), ", did you mean")
@@ -51,10 +54,15 @@ func otherSpelling(err error) (typed, name string) {
 	return typed, spelling.Name(typed, names)
 }
 
-// checkSpellings refuses a flag that is given in two spellings. typedAs lacks the spelling of the manual.
-func checkSpellings(typedAs map[string][]string, given map[string]int) error {
-	for name, typed := range typedAs {
-		if len(typed) != given[name] || slices.Min(typed) != slices.Max(typed) {
+// checkSpellings refuses a flag that is given in two spellings, such as --no-wait and --no_wait.
+//
+// Both maps have a flag's documented name as their key. corrected has an entry for each time that the flag was typed in
+// another spelling. given counts how often the flag was given in any spelling.
+func checkSpellings(corrected map[string][]string, given map[string]int) error {
+	for name, typed := range corrected {
+		hasDocumentedSpelling := len(typed) != given[name]
+		hasTwoOtherSpellings := slices.Min(typed) != slices.Max(typed)
+		if hasDocumentedSpelling || hasTwoOtherSpellings {
 			return fmt.Errorf("--%s is given in two spellings, one of which is --%s: remove one of them", name, typed[0])
 		}
 	}
