@@ -181,7 +181,7 @@ func (p *process) undo(x *session, unsent outbox.Batch) {
 		r := p.held[at].r
 		p.view.undone(r.key, r.nonce)
 		sh := p.shardOf(r.key)
-		sh.out.Undo(p.Now(), x.id, key, grant)
+		sh.out.Undo(x.id, key, grant)
 		sh.Settle()
 		sh.arm()
 	}

@@ -7,8 +7,8 @@
 //   - The answers of a connection leave in order. The only exception is the answer to a release, which may pass a grant.
 //   - A new grant is either sent or handed back to be undone, unless the node gives up the answers with its role.
 //
-// After each call of the lock table, the caller asks the [Shard] for the table's answers, and for the position in the
-// replication log that each answer waits for. It puts each answer into the [Outbox] of the answer's connection. It takes
+// After each call of the lock table, the [Shard] gives its host the table's answers, and says for which position in the
+// replication log each answer waits. The host puts each answer into the [Outbox] of the answer's connection. It takes
 // from that outbox what may leave, and does so again whenever a mark has moved.
 //
 // The files:

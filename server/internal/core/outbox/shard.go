@@ -21,13 +21,22 @@ type Shard struct {
 	durability contract.Durability
 	admit      *admit.Shard
 	history    *history.Recorder
+	host       Host
 	logGrew    bool               // since the last call of LogGrew
 	dropped    []locktable.Effect // new grants that no connection has taken
 }
 
+// Host has the connections and the clock of a [Shard].
+type Host interface {
+	// Answer puts the answer of each effect into the outbox of its connection, or else calls NoteDropped. The changes are
+	// those that the table has made with these effects, and are in the log already.
+	Answer(changes []locktable.Change, effects []locktable.Effect)
+	Now() locktable.Time
+}
+
 // NewShard returns a shard without a log.
-func NewShard(marks *Marks, admission *admit.Shard, recorder *history.Recorder) Shard {
-	return Shard{durability: marks.durability, admit: admission, history: recorder}
+func NewShard(marks *Marks, admission *admit.Shard, recorder *history.Recorder, host Host) Shard {
+	return Shard{durability: marks.durability, admit: admission, history: recorder, host: host}
 }
 
 // SetLog begins a term with its log, or ends the term if the log is nil.
@@ -40,23 +49,31 @@ func (s *Shard) SetLog(log *replication.Log) {
 	s.history.Discard()
 }
 
-// Collect is due after each call of the table. It appends the table's changes to the log, and returns them with the
-// answers to acquires. The caller puts each answer into an outbox, or else calls NoteDropped.
-func (s *Shard) Collect() ([]locktable.Change, []locktable.Effect) {
-	changes := s.admit.Table.Changes()
-	if len(changes) > 0 && s.Log != nil {
-		s.Pos = s.Log.AppendChanges(changes)
-		s.history.Logged(changes, s.Pos)
-		s.logGrew = true
+// Deliver is due after each call of the table. It appends the table's changes to the log, and then gives the host the
+// answers to acquires. It undoes each grant that no connection takes, which may grant the key to the next waiter, and so on.
+func (s *Shard) Deliver() {
+	for {
+		changes := s.admit.Table.Changes()
+		if len(changes) > 0 && s.Log != nil {
+			s.Pos = s.Log.AppendChanges(changes)
+			s.history.Logged(changes, s.Pos)
+			s.logGrew = true
+		}
+		effects := s.admit.Effects()
+		if len(changes) == 0 && len(effects) > 0 {
+			s.barrier()
+		}
+		if len(changes) > 0 || len(effects) > 0 {
+			s.host.Answer(changes, effects)
+		}
+		if len(s.dropped) == 0 {
+			return
+		}
+		s.undoDropped()
 	}
-	effects := s.admit.Effects()
-	if len(changes) == 0 && len(effects) > 0 {
-		s.barrier()
-	}
-	return changes, effects
 }
 
-// Sightings returns the answers to watches. They tell of the table after all its changes, so Collect must come first.
+// Sightings returns the answers to watches. They tell of the table after all its changes, so Deliver must come first.
 func (s *Shard) Sightings() []locktable.Sighting {
 	sightings := s.admit.Table.Sightings()
 	if len(sightings) > 0 {
@@ -74,7 +91,7 @@ func (s *Shard) PosOfAnswer(kind locktable.Kind, code protocol.Code) uint64 {
 	return s.Pos
 }
 
-// PosOfChange returns the position that the answer to a release, keep, cancel, finish or untie waits for. Collect must
+// PosOfChange returns the position that the answer to a release, keep, cancel, finish or untie waits for. Deliver must
 // come first. before is what Pos was before the request, and code is that of the refusal, or 0.
 func (s *Shard) PosOfChange(before uint64, code protocol.Code) uint64 {
 	if !TellsOfTable(code) {

@@ -13,25 +13,44 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
+// testShard is its own host.
+type testShard struct {
+	Shard
+	gone     locktable.Session // its connection takes no answers
+	answered []locktable.Effect
+}
+
+func (s *testShard) Now() locktable.Time { return 1 }
+
+func (s *testShard) Answer(_ []locktable.Change, effects []locktable.Effect) {
+	for _, e := range effects {
+		if e.Session == s.gone {
+			s.NoteDropped(&e)
+		} else {
+			s.answered = append(s.answered, e)
+		}
+	}
+}
+
 // activeShard returns the shard of an active node. Its log has the record that a term begins with.
-func activeShard(durability contract.Durability) *Shard {
+func activeShard(durability contract.Durability) *testShard {
 	token := uint64(0)
 	table := locktable.New(locktable.Config{
 		DefaultLease: time.Minute, MaxLease: time.Hour, MaxFinished: 10, MaxWaitersPerKey: 10, Record: true,
 		NextToken: func() (uint64, bool) { token++; return token, true },
 	})
 	node := admit.New(admit.Config{MaxWaiters: 10, MaxWatchers: 10, MaxConnections: 10, Shards: 1, Accounts: accounts.NewRegistry()})
-	s := NewShard(NewMarks(durability), node.NewShard(table), new(history.Recorder))
+	s := new(testShard)
+	s.Shard = NewShard(NewMarks(durability), node.NewShard(table), new(history.Recorder), s)
 	s.SetLog(replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0))
 	s.Log.Barrier()
-	return &s
+	return s
 }
 
-// acquire asks for the key "k", and returns the answers.
-func (s *Shard) acquire(session locktable.Session, wait time.Duration) []locktable.Effect {
+// acquire asks for the key "k".
+func (s *testShard) acquire(session locktable.Session, wait time.Duration) {
 	s.admit.Acquire(1, &admit.Request{Request: protocol.Request{Key: []byte("k"), Wait: wait}, Session: session, Read: 1})
-	_, effects := s.Collect()
-	return effects
+	s.Deliver()
 }
 
 func TestOnlyQuorumModeHasBarriers(t *testing.T) {
@@ -60,7 +79,7 @@ func TestOnlyQuorumModeHasBarriers(t *testing.T) {
 
 		before := s.Pos
 		s.admit.Table.Release(1, []byte("k"), 1)
-		s.Collect()
+		s.Deliver()
 		check("a release", s.PosOfChange(before, 0), 1)
 	}
 }
@@ -80,19 +99,20 @@ func TestAnswersThatTellNothingOfTheTableDoNotWait(t *testing.T) {
 
 func TestDroppedGrantGoesToTheNextWaiter(t *testing.T) {
 	s := activeShard(contract.Standbys)
-	grant := s.acquire(1, protocol.NoQueue)[0]
-	repeated := grant
+	s.acquire(1, protocol.NoQueue)
+	repeated := s.answered[0]
 	repeated.Repeat = true
 	s.NoteDropped(&repeated)
-	s.NoteDropped(&s.acquire(2, protocol.NoQueue)[0])
-	if s.HasDropped() {
-		t.Fatal("a repeated grant or a timeout is to be undone")
-	}
+	s.gone = 2
+	s.acquire(2, protocol.NoQueue)
 	s.acquire(2, time.Minute)
-	s.NoteDropped(&grant)
-	s.UndoDropped(1)
-	_, effects := s.Collect()
-	if s.HasDropped() || len(effects) != 1 || effects[0].Kind != locktable.Granted || effects[0].Session != 2 {
-		t.Errorf("the undo has the effects %+v", effects)
+	s.acquire(3, time.Minute)
+	if len(s.answered) != 1 {
+		t.Fatalf("a repeated grant or a timeout was undone: %+v", s.answered)
+	}
+	s.admit.Table.Release(1, []byte("k"), 1)
+	s.Deliver()
+	if len(s.answered) != 2 || s.answered[1].Kind != locktable.Granted || s.answered[1].Session != 3 {
+		t.Errorf("the answers are %+v, want a grant to the waiter behind the one that is gone", s.answered)
 	}
 }

@@ -18,20 +18,17 @@ func (s *Shard) NoteDropped(e *locktable.Effect) {
 	}
 }
 
-// HasDropped reports whether UndoDropped is due.
-func (s *Shard) HasDropped() bool { return len(s.dropped) > 0 }
-
-// UndoDropped undoes one of the dropped grants. That may grant the key to the next waiter, so Collect is due afterwards.
-func (s *Shard) UndoDropped(now locktable.Time) {
+// undoDropped undoes one of the dropped grants.
+func (s *Shard) undoDropped() {
 	last := len(s.dropped) - 1
 	e := s.dropped[last] // its key points into the table, and stays valid while the key is held
 	s.dropped = s.dropped[:last]
-	s.admit.Table.Undo(now, e.Session, e.Key, e.Token, e.Place)
+	s.admit.Table.Undo(s.host.Now(), e.Session, e.Key, e.Token, e.Place)
 }
 
-// Undo undoes a grant that an outbox has handed back. Collect is due afterwards.
-func (s *Shard) Undo(now locktable.Time, session locktable.Session, key []byte, g *Grant) {
-	s.admit.Table.Undo(now, session, key, g.Token, g.place)
+// Undo undoes a grant that an outbox has handed back. Deliver is due afterwards.
+func (s *Shard) Undo(session locktable.Session, key []byte, g *Grant) {
+	s.admit.Table.Undo(s.host.Now(), session, key, g.Token, g.place)
 }
 
 // Unsent yields the grants that must be undone if only so many bytes of the batch were sent, each with its key.

@@ -53,7 +53,7 @@ func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by strin
 	var t toFlush
 	sh.lock(&t)
 	b, err := sh.breakLock(now, key, token, by, soft)
-	sh.deliver()
+	sh.out.Deliver()
 	log, pos := sh.out.Log, sh.out.Pos
 	sh.unlock()
 	t.flush()

@@ -113,7 +113,7 @@ func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 	}
 	before := sh.out.Pos
 	code, lease := changed.Code, changed.Lease
-	sh.deliver() // the change must be in the log before its answer can wait for it
+	sh.out.Deliver() // the change must be in the log before its answer can wait for it
 	buf := c.out.openForChange(sh.out.PosOfChange(before, code), code)
 	if r.Op == protocol.OpRelease && code == 0 {
 		c.hasReleased = true

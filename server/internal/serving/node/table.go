@@ -77,6 +77,6 @@ func (t Table) SetMode(mode contract.Mode, active string) {
 
 // changeMode lets held requests go on (see conn.lockShard). Called with the lock held.
 func (sh *shard) changeMode(mode contract.Mode) {
-	sh.admit.SetMode(sh.n.now(), mode, sh.deliver)
+	sh.admit.SetMode(sh.n.now(), mode, sh.out.Deliver)
 	sh.admissionChanged.fire()
 }

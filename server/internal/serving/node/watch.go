@@ -27,7 +27,7 @@ func (c *conn) watch(now locktable.Time, refusal protocol.Code) bool {
 }
 
 // deliverSightings appends the answers to watches to the buffers of their connections. Called with
-// the lock held, after deliver.
+// the lock held, after outbox.Shard.Deliver.
 func (sh *shard) deliverSightings() {
 	sightings := sh.out.Sightings()
 	for i := range sightings {
