@@ -13,7 +13,7 @@ const (
 	splitBrain    = "split brain"
 	allGone       = "all nodes with the change have lost it or stay away"
 	newCluster    = "an empty node has taken itself for a new cluster"
-	notUpgraded   = "a node stores nothing"
+	withoutTable  = "a node stores nothing"
 	releaseUndone = "a power cut has undone a release"
 )
 
@@ -78,14 +78,14 @@ func (s *Sim) causeAtAnswer() string {
 	case s.splitNodes != 0:
 		return splitBrain
 	case s.mixed():
-		return notUpgraded
+		return withoutTable
 	}
 	return ""
 }
 
-// mixed reports whether some node of a cluster in sync mode runs a release that stores no table, or will do so.
+// mixed reports whether some node of a cluster in sync mode stores no table, or will start without one.
 func (s *Sim) mixed() bool {
-	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.storesNothing && (n.proc != nil || !n.removed) })
+	return s.plan.forgets || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.storesNothing && (n.proc != nil || !n.removed) })
 }
 
 // causeOfLoss returns why the active process may lack the latest confirmed change of the grant, or an empty text.
@@ -93,7 +93,7 @@ func (s *Sim) causeOfLoss(p *process, f *fate) (cause string) {
 	d := &f.debt
 	switch {
 	case !p.stores():
-		cause = notUpgraded // a removed node may come back with its old release
+		cause = withoutTable // a removed node may come back with its old settings
 	case s.splitNodes != 0 && (f.rivalled || f.crowded) && !d.released && p.hasMerged:
 		cause = splitBrain // the merge has given its place to a holder of the other side
 	case f.rivalled && !d.released && p.hasMerged && s.causeOfRival(f) != "":

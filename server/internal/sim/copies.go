@@ -228,7 +228,7 @@ func (s *Sim) onlyCopy(p *process, f *fate) bool {
 	if d.cause != "" && s.termAt(p.restored.at).outranksLater {
 		return false
 	}
-	return d.until > s.now && f.honours(p.copies.held) && !f.honours(p.grants()) && d.cause != splitBrain && d.cause != notUpgraded
+	return d.until > s.now && f.honours(p.copies.held) && !f.honours(p.grants()) && d.cause != splitBrain && d.cause != withoutTable
 }
 
 // causeOfEnd returns why a copy of the grant may be dropped now, or an empty text.

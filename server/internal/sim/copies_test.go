@@ -69,7 +69,7 @@ func TestSlowDonorTakesOver(t *testing.T) { withAndWithoutDisks(t, slowDonorTake
 // withAndWithoutDisks runs a test in sync mode. Nodes that store their tables have further rules, which hide a fault in the others.
 func withAndWithoutDisks(t *testing.T, test func(t *testing.T, mode func(*plan))) {
 	t.Run("with disks", func(t *testing.T) { test(t, inSync) })
-	t.Run("without", func(t *testing.T) { test(t, func(p *plan) { p.sync, p.mixed, p.oldSync = true, true, true }) })
+	t.Run("without", func(t *testing.T) { test(t, func(p *plan) { p.sync, p.mixed, p.forgets = true, true, true }) })
 }
 
 func slowDonorTakesOver(t *testing.T, mode func(*plan)) {

@@ -48,7 +48,7 @@ type node struct {
 	lossUntil Time
 	delay     packetDelay
 
-	storesNothing bool  // its release keeps the table only in memory, although the run is in sync mode
+	storesNothing bool  // it keeps the table only in memory, although the run is in sync mode
 	boot          int   // counts its power cuts
 	bootOrigin    *Time // by which its boot clock is ahead of the run; nil: no process has read it since the boot
 	last          lastTable
@@ -109,7 +109,7 @@ type syncMode struct {
 	needlessTakeovers int // at most
 }
 
-// initSync chooses the release of the process. It returns the stored table, or nil if that release stores none.
+// initSync returns the stored table, or nil if the process stores none.
 func (p *process) initSync(cfg *cluster.Config) *cluster.Saved {
 	n := p.n
 	cfg.Durability = p.durability
@@ -176,15 +176,15 @@ func (n *node) start() {
 	p.tick()
 }
 
-// durability is that of the next process of the node. A release that stores no table may have no sync mode either.
+// durability is that of the next process of the node.
 func (n *node) durability() contract.Durability {
 	switch plan := &n.s.plan; {
 	case plan.quorum:
 		return contract.Quorum
+	case plan.sync && plan.forgets:
+		return contract.Standbys
 	case plan.sync && !n.storesNothing:
 		return contract.Disk
-	case plan.sync && plan.oldSync:
-		return contract.Standbys
 	}
 	return contract.Memory
 }

@@ -31,8 +31,8 @@ type plan struct {
 	flush       Time  // how long one takes, on average
 	unit        int64 // see tablefile.Config
 	noBootClock bool
-	mixed       bool // nodes begin with a release that stores no table, and may restart with the next
-	oldSync     bool // that release runs in sync mode too
+	mixed       bool // nodes begin in async mode, and may restart in sync mode
+	forgets     bool // no node has a disk for its table, as in the test server
 
 	// In quorum mode.
 	snapshotAfter int  // bytes of the log
@@ -133,7 +133,8 @@ func (s *Sim) drawSync() {
 	p.peerWait = defaultLease + time.Second
 	p.flush = pick(s, 200*time.Microsecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond)
 	p.unit = pick[int64](s, 4, 4, 16)
-	p.noBootClock, p.mixed, p.oldSync = s.chance(0.2), s.chance(0.15), s.chance(0.3)
+	p.noBootClock, p.mixed = s.chance(0.2), s.chance(0.15)
+	p.forgets = s.chance(0.3) && p.mixed
 	if s.chance(0.1) && !s.opt.Partitions {
 		p.nodes = 1
 	}
@@ -196,6 +197,6 @@ func (p *plan) String() string {
 		"snapshot after %d, tail %d, slow log %v, patient %v, accounts %v, limits %+v, late start %v, lost resets %.1f: %s",
 		p.nodes, p.clients, p.keys, p.sync, p.quorum, p.upgrading, p.failback, p.keepLog, p.latency, p.late, p.latest,
 		p.window, p.chunk, p.slowBandwidth, p.clockSpread, p.fewTokens, p.slowWrites, p.failedWrites, p.chaos, p.gap, p.hurry,
-		p.flush, p.unit, p.noBootClock, p.mixed, p.oldSync,
+		p.flush, p.unit, p.noBootClock, p.mixed, p.forgets,
 		p.snapshotAfter, p.tail, p.slowLog, p.patient, p.accounts, p.limits, p.lateStart, p.lostResets, strings.Join(kinds, ", "))
 }

@@ -512,28 +512,26 @@ func TestOneNodeGrowsToThree(t *testing.T) {
 	w.wantHeld("lock")
 }
 
-func TestUpgradeFromNodesThatStoreNothing(t *testing.T) {
+func TestChangeFromAsyncMode(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}} {
-		for _, oldSync := range []bool{false, true} {
-			t.Run(fmt.Sprintf("order %v, from sync mode %t", order, oldSync), func(t *testing.T) {
-				w := startCluster(t, 1, 3, inSync, func(p *plan) { p.mixed, p.oldSync, p.failback = true, oldSync, time.Second })
-				w.nodes[0].hold("lock")
-				for _, id := range order {
-					n := w.nodes[id]
-					n.proc.stop()
-					w.until("it has ended", func() bool { return n.proc == nil })
-					w.servesAfter(0, moment)
-					n.storesNothing = false
-					n.start()
-					w.run(3 * time.Second)
-					w.wantHeld("lock")
-				}
-				w.allDown((*node).powerOff)
-				w.startAll()
-				w.run(time.Second)
+		t.Run(fmt.Sprint("order ", order), func(t *testing.T) {
+			w := startCluster(t, 1, 3, inSync, func(p *plan) { p.mixed, p.failback = true, time.Second })
+			w.nodes[0].hold("lock")
+			for _, id := range order {
+				n := w.nodes[id]
+				n.proc.stop()
+				w.until("it has ended", func() bool { return n.proc == nil })
+				w.servesAfter(0, moment)
+				n.storesNothing = false
+				n.start()
+				w.run(3 * time.Second)
 				w.wantHeld("lock")
-			})
-		}
+			}
+			w.allDown((*node).powerOff)
+			w.startAll()
+			w.run(time.Second)
+			w.wantHeld("lock")
+		})
 	}
 }
 
