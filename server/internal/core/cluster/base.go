@@ -9,8 +9,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/replication"
 )
 
-// local is what every part of a member may use: the settings, the time, the peers and the actions. Only the Member sets
-// its fields.
+// local is what every part of a member may use: the settings, the time, the peers and the actions. Apart from acted,
+// only the Member sets its fields.
 type local struct {
 	cfg   Config
 	rank  int    // of this node

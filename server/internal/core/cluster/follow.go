@@ -12,7 +12,7 @@ import (
 // the node is active, the standby follows nothing and is sure of nothing, so events have no effect on it.
 type standby struct {
 	*base
-	sendHeartbeats func()
+	sendHeartbeats func() // the one thing that it needs of the Member; see pull
 
 	joined   bool   // the node has found its place in the cluster since its start
 	streams  uint64 // how many it has asked for

@@ -72,7 +72,6 @@ func (s *standby) receiveGo(p *peer, msg *message.Go) *promotion {
 		p.log(slog.LevelWarn, "rejected stale handoff")
 		return nil
 	}
-	s.noteActive(s.now)
 	p.state.Role = contract.Standby // as its next heartbeat will say
 	return &promotion{
 		epoch: h.epoch, start: h.start, why: "the active node handed off its role",
