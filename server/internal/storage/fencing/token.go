@@ -38,9 +38,6 @@ func Token(epoch uint32, node uint8, seq uint32) uint64 {
 // Epoch returns the epoch of a token.
 func Epoch(token uint64) uint32 { return uint32(token >> (nodeBits + seqBits)) }
 
-// Node returns the id of the node that gave a token.
-func Node(token uint64) uint8 { return uint8(token >> seqBits & (MaxNodes - 1)) }
-
 // Allocator gives tokens. It is safe for concurrent use and takes no lock.
 //
 // Its only state is the last token, in one atomic number: so the epoch can't change between a
