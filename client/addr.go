@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/stile-lock/stile/client/internal/machine"
@@ -54,4 +55,12 @@ func parseAddresses(list string) ([]machine.Address, error) {
 		return nil, fmt.Errorf("%w: no address was given: it must be one or more host:port, separated by commas", ErrInvalid)
 	}
 	return all, nil
+}
+
+// isSubset reports whether both lists are valid, and each address of the first one is in the second one.
+func isSubset(list, of string) bool {
+	some, err := parseAddresses(list)
+	all, _ := parseAddresses(of) // an invalid list has no address
+	isMissing := func(a machine.Address) bool { return !slices.ContainsFunc(all, a.IsSame) }
+	return err == nil && !slices.ContainsFunc(some, isMissing)
 }

@@ -36,10 +36,29 @@ type Client struct {
 // three seconds, and a call that finds none reports [ErrNoConnection] with
 // the reasons.
 //
+// addrs can also be a URL, which gives the secret and the CA too: stiles://SECRET@HOST,HOST?ca=CA,
+// or stile:// without TLS. The secret and the CAs of an option replace those of the URL, but no option
+// turns TLS off for stiles://.
+//
 // The error is an [*Error] that wraps [ErrInvalid] for an address or an
 // option that cannot be used, or the context's error if ctx ends first.
 func Dial(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
-	return dialWith(ctx, strings.Clone(addrs), newConfig(opts))
+	cfg := newConfig(opts)
+	addrs, err := cfg.readAddrs(strings.Clone(addrs))
+	cfg.err = cmp.Or(cfg.err, err)
+	return dialWith(ctx, addrs, cfg)
+}
+
+// readAddrs keeps the URL if the text counts as one, and returns the addresses.
+func (c *config) readAddrs(text string) (addrs string, err error) {
+	if !IsURL(text) {
+		return text, nil
+	}
+	c.url, err = givenURL(text)
+	if err != nil {
+		return "", err
+	}
+	return strings.Join(c.url.Addrs, ","), nil
 }
 
 func dialWith(ctx context.Context, addrs string, cfg config) (*Client, error) {

@@ -14,7 +14,7 @@
 // lock is lost, and releases the key. [Client.Acquire] leaves the release to the
 // caller. With [Lease], its lock ends with that lease, unless it was acquired with [Renewed].
 // [Client.RunIfFree] skips the function if the key is busy.
-// [KeyOf] makes a key from any text. [DialEnv] takes its settings from the environment.
+// [KeyOf] makes a key from any text. [DialEnv] takes its settings from the environment, such as STILE_URL.
 //
 // A [Client] is safe for use by many goroutines and is meant to live as long
 // as the program. It keeps one connection to each address in the background

@@ -13,7 +13,9 @@ import (
 
 // DialEnv is [Dial] with the settings of the environment, which the program stile reads as well:
 //
-//	STILE_ADDRS        the addresses; 127.0.0.1:5625 if it is unset
+//	STILE_URL          the addresses, the secret and the CA: stiles://SECRET@HOST,HOST?ca=CA
+//	STILE_URL_FILE     a file with that URL
+//	STILE_ADDRS        the addresses, which beside a URL must be the URL's; 127.0.0.1:5625 without both
 //	STILE_SECRET_FILE  see [SecretFile]
 //	STILE_TLS          true: TLS with this machine's authorities; the next three imply TLS
 //	STILE_TLS_CA       PEM file with the authorities of the servers
@@ -23,17 +25,21 @@ import (
 //	STILE_NAME         see [Name]
 //	STILE_RETRY_FOR    see [RetryFor]; a duration like 30s
 //
-// Options win over variables. The files are read again for each connection, so they can change
-// while the program runs.
+// Options win over variables, and both win over the URL's secret and CAs. Nothing turns TLS off for
+// stiles://. The files are read again for each connection, so they can change while the program
+// runs. Only the addresses stay the first ones.
 //
 // A variable that can't be used gives an error that wraps [ErrInvalid] and names it. That includes
 // an empty one, as TLS must not be off because a script had no value for
 // STILE_TLS_CA. The likely mistake STILE_SECRET is an error too, and so is a misspelt
-// STILE_ADDRS if the right one is unset. Other STILE_ variables are ignored, with a warning to the
+// STILE_URL or STILE_ADDRS if nothing gives the addresses. Other STILE_ variables are ignored, with a warning to the
 // [Logger] if the name looks misspelt.
 func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
 	cfg := newConfig(opts)
-	misspelt := checkVariables(cfg.logQueue, os.Environ())
+	misspelt := checkMisspeltAddrs(os.Environ())
+	if misspelt == nil {
+		warnOfMisspelt(cfg.logQueue, os.Environ())
+	}
 	addrs, err := cfg.readEnv(os.LookupEnv)
 	cfg.err = cmp.Or(cfg.err, misspelt, err)
 	return dialWith(ctx, addrs, cfg)
@@ -42,9 +48,8 @@ func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
 // readEnv sets what the options have left open, and returns the addresses.
 func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string, err error) {
 	e := environment{lookUp: lookUp}
-	addrs = cmp.Or(e.get("STILE_ADDRS"), "127.0.0.1:"+defaultPort)
-	_, err = parseAddresses(addrs)
-	e.check("STILE_ADDRS", err)
+	c.url = e.url()
+	addrs = e.addrs(c.url)
 	e.refuse("STILE_SECRET", "put the secret into a file, and name that in STILE_SECRET_FILE")
 	if !c.named {
 		e.apply(c, "STILE_NAME", Name)
@@ -97,7 +102,7 @@ func (e *environment) isOn(name string) bool {
 		return true
 	case "false", "0", "no", "off", "":
 	default:
-		e.check(name, fmt.Errorf("%q is neither true nor false: write true, 1, yes, on, false, 0, no or off", value))
+		e.check(name, fmt.Errorf("%s is neither true nor false: write true, 1, yes, on, false, 0, no or off", quoted(value)))
 	}
 	return false
 }
@@ -116,7 +121,7 @@ func retryForText(text string) Option {
 		return RetryFor(d)
 	}
 	return func(c *config) {
-		c.err = fmt.Errorf("%q is not a duration: give a number with a unit, like 500ms, 10s or 1m30s", text)
+		c.err = fmt.Errorf("%s is not a duration: give a number with a unit, like 500ms, 10s or 1m30s", quoted(text))
 	}
 }
 
@@ -150,7 +155,7 @@ func (f *tlsFiles) read() (*tls.Config, error) {
 	if f.cert != "" {
 		pair, err := ReadKeyPair(f.cert, f.key)
 		if err != nil {
-			return nil, fmt.Errorf("STILE_TLS_CERT %s, STILE_TLS_KEY %s: %w", f.cert, f.key, err)
+			return nil, fmt.Errorf("STILE_TLS_CERT %s, STILE_TLS_KEY %s: %w", shownPath(f.cert), shownPath(f.key), err)
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}

@@ -22,6 +22,7 @@ import (
 )
 
 type config struct {
+	url              *URL // nil for none; it gives what the next fields leave open
 	tls              *tls.Config
 	tlsFiles         *tlsFiles // in place of tls
 	secret           string
@@ -60,7 +61,8 @@ type Option func(*config)
 // for ones that change, are shown to a server that asks for one.
 //
 // A nil cfg means no TLS, unlike in crypto/tls. For TLS with the system's trusted
-// CAs, pass &tls.Config{}.
+// CAs, pass &tls.Config{}. A URL with stiles:// has TLS in any case, and
+// its CAs count unless cfg has RootCAs.
 func TLS(cfg *tls.Config) Option {
 	return func(c *config) { c.tls = cfg.Clone() }
 }
@@ -92,7 +94,7 @@ func Secret(secret string) Option {
 // Credentials asks f for the secret and the TLS settings of each new
 // connection, in place of [Secret], [SecretFile] and [TLS], which say what they mean. So a
 // client that lives for long follows when secrets, certificates or authorities
-// change. An empty secret is none, and without settings there is no TLS. If f
+// change. An empty secret is none, and without settings there is no TLS, unless a URL gives these. If f
 // fails, so does that attempt to connect, with f's error as its reason. f has
 // 30 seconds, outside the [ConnectTimeout], and must return soon after ctx has
 // ended. Connections that are opened at the same time share one call.
@@ -106,8 +108,11 @@ func Name(name string) Option {
 	name = strings.Clone(name)
 	return func(c *config) {
 		c.name, c.named = name, true
-		if !protocol.ValidName([]byte(name)) {
-			c.err = fmt.Errorf("%w: a name is 1 to 64 bytes, each above 0x20 and not 0x7F: %q", ErrInvalid, name)
+		switch {
+		case hasScheme(name):
+			c.err = fmt.Errorf("%w: the name is a URL, whose secret operators would see: give another name", ErrInvalid)
+		case !protocol.ValidName([]byte(name)):
+			c.err = fmt.Errorf("%w: a name is 1 to 64 bytes, each above 0x20 and not 0x7F: %s", ErrInvalid, quoted(name))
 		}
 	}
 }
@@ -182,6 +187,20 @@ func Dialer(dial func(ctx context.Context, network, addr string) (net.Conn, erro
 
 // current returns the secret and the TLS settings for a new connection.
 func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, err error) {
+	secret, cfg, err = c.currentOfOptions(ctx)
+	if err != nil || c.url == nil {
+		return secret, cfg, err
+	}
+	u, err := c.url.Reload()
+	if err != nil {
+		return "", nil, err
+	}
+	ofURL, _ := u.Secrets()
+	return cmp.Or(secret, ofURL), u.TLSConfig(cfg), nil
+}
+
+// currentOfOptions is current without the URL.
+func (c *config) currentOfOptions(ctx context.Context) (secret string, cfg *tls.Config, err error) {
 	if c.credentials == nil {
 		secret, cfg = c.secret, c.tls
 		if c.secretFile != "" {

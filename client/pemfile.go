@@ -22,7 +22,7 @@ func ReadCAFile(name string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	hasCertificate := pool.AppendCertsFromPEM(text)
 	if !hasCertificate {
-		return nil, fmt.Errorf("%s: the file contains no certificate: want BEGIN CERTIFICATE in %s", name, wantPEM)
+		return nil, fmt.Errorf("%s: the file contains no certificate: want BEGIN CERTIFICATE in %s", shownPath(name), wantPEM)
 	}
 	return pool, nil
 }
@@ -48,7 +48,7 @@ func readPEM(name string) ([]byte, error) {
 		return nil, err
 	}
 	if len(raw) > pemFileTop {
-		return nil, fmt.Errorf("%s has more than %d MiB: give the right file", name, pemFileTop>>20)
+		return nil, fmt.Errorf("%s has more than %d MiB: give the right file", shownPath(name), pemFileTop>>20)
 	}
 	return textOf(raw), nil
 }

@@ -38,7 +38,7 @@ func ReadSecretFile(name string) (string, error) {
 	}
 	secret, err := parseSecrets(raw)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w; want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8", name, err, protocol.MaxSecret)
+		return "", fmt.Errorf("%s: %w; want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8", shownPath(name), err, protocol.MaxSecret)
 	}
 	return secret, nil
 }
@@ -54,9 +54,17 @@ func readUpTo(name string, limit int64) (raw []byte, err error) {
 		err = e.Err
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, fmt.Errorf("%s: %w", shownPath(name), err)
 	}
 	return raw, nil
+}
+
+// shownPath returns a file's name for an error, unless the name counts as a URL (SPEC.md 13.36).
+func shownPath(name string) string {
+	if IsURL(name) {
+		return "(a path that looks like a URL)"
+	}
+	return name
 }
 
 // textOf drops the byte order mark with which some editors begin a UTF-8 file.

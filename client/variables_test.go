@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -24,8 +25,8 @@ func TestMisspeltVariables(t *testing.T) {
 
 func TestMisspeltAddressesDoNotLeadToTheLocalNode(t *testing.T) {
 	for _, v := range vectors[struct {
-		Name    string
-		Refused bool
+		Name, Means string
+		Refused     bool
 	}](t, "../protocol/testdata/vectors/variables.json") {
 		t.Run(v.Name, func(t *testing.T) {
 			t.Setenv(v.Name, "sesame")
@@ -41,7 +42,7 @@ func TestMisspeltAddressesDoNotLeadToTheLocalNode(t *testing.T) {
 			}
 			err := dial()
 			said := fmt.Sprint(err)
-			isRefused := errors.Is(err, ErrInvalid) && strings.Contains(said, v.Name) && strings.Contains(said, "belong in STILE_ADDRS")
+			isRefused := errors.Is(err, ErrInvalid) && strings.Contains(said, v.Name) && strings.Contains(said, "belong in "+cmp.Or(v.Means, "STILE_ADDRS"))
 			if isRefused != v.Refused || (err == nil) == v.Refused || strings.Contains(said, "sesame") {
 				t.Errorf("the error is %v", err)
 			}
