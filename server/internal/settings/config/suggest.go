@@ -32,7 +32,7 @@ var guesses = []struct {
 	{"peers", []string{"cluster", "nodes", "members", "join"}, ""},
 	{"default-lease", []string{"lease", "ttl"}, ""},
 	{"log-level", []string{"debug", "verbose"}, ""},
-	{"addrs", []string{"url", "server", "servers", "endpoint", "endpoints", "addresses"}, ""}, // of clients
+	{"addrs", []string{"server", "servers", "endpoint", "endpoints", "addresses"}, ""}, // of clients
 }
 
 const (

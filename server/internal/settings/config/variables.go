@@ -13,7 +13,7 @@ import (
 )
 
 // ofClients are variables that only Stile's clients use.
-var ofClients = []string{"STILE_ADDRS", "STILE_ADMIN_ADDRS", "STILE_KEY", "STILE_TOKEN", "STILE_TOKENS", "STILE_NAME", "STILE_RETRY_FOR", "STILE_TLS"}
+var ofClients = []string{"STILE_ADDRS", "STILE_URL", "STILE_URL_FILE", "STILE_ADMIN_ADDRS", "STILE_KEY", "STILE_TOKEN", "STILE_TOKENS", "STILE_NAME", "STILE_RETRY_FOR", "STILE_TLS"}
 
 // sharedWithClients are variables of nodes that clients use too.
 var sharedWithClients = []string{"STILE_SECRET_FILE", "STILE_ADMIN_SECRET_FILE", "STILE_TLS_CERT", "STILE_TLS_KEY", "STILE_TLS_CA", "STILE_PLAINTEXT"}

@@ -22,7 +22,7 @@ func TestGuessedVariables(t *testing.T) {
 	for name, want := range map[string]string{
 		"STILE_HOST": listen, "STILE_BIND": listen, "STILE_ADDR": listen, "STILE_LISTEN_ADDRESS": listen,
 		"STILE_PASSWORD": secret, "STILE_SECRET": secret,
-		"STILE_URL": addrs, "STILE_ADRS": addrs,
+		"STILE_ENDPOINT": addrs, "STILE_ADRS": addrs,
 		"STILE_DATA_DIR":      ": did you mean STILE_STATE_DIR?",
 		"STILE_DATADIR":       ": did you mean STILE_STATE_DIR?",
 		"STILE_CONFIG_FILE":   ": did you mean STILE_CONFIG?",
