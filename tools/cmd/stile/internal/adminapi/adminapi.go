@@ -43,6 +43,10 @@ type Client struct {
 	Timeout time.Duration
 	// Forward asks a standby to pass Keys, Top, Break and HandOff on to the active node.
 	Forward bool
+	// PrefersHTTPS tries HTTPS first also at a loopback address, which may lead to a container or into a tunnel.
+	PrefersHTTPS bool
+	// SecretHint says what to do about a refused secret. Without it, an error names --admin-secret-file.
+	SecretHint string
 
 	once        sync.Once
 	http, https *http.Client
@@ -61,12 +65,14 @@ type Error struct {
 	Message string
 	Token   uint64 // with code "token": the current holder's
 	Active  string // with code "not-active": the active node's address for clients, "" if unknown
+
+	secretHint string
 }
 
 func (e *Error) Error() string {
 	switch {
 	case e.Status == http.StatusUnauthorized && e.Code != "": // without a code it is from a proxy
-		return e.Addr + " refused the request: " + e.Message + "; give it to stile with --admin-secret-file or STILE_ADMIN_SECRET_FILE"
+		return e.Addr + " refused the request: " + e.Message + "; " + cmp.Or(e.secretHint, "give it to stile with --admin-secret-file or STILE_ADMIN_SECRET_FILE")
 	case e.Code != "" && e.Message != "":
 		return e.Addr + ": " + e.Code + ": " + e.Message
 	case e.Code != "":
@@ -562,6 +568,12 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 		req.Header.Set("Authorization", "Bearer "+c.Secret)
 	}
 	resp, err := c.clientFor(req.URL.Scheme).Do(req)
+	if errors.Is(err, http.ErrSchemeMismatch) && c.mayUseHTTP(addr) {
+		req = req.Clone(ctx)
+		req.URL.Scheme = "http"
+		req.Body, _ = req.GetBody() // it never fails for bytes
+		resp, err = c.clientFor("http").Do(req)
+	}
 	if errors.Is(err, plaintext.ErrRefused) {
 		return notSent(addr)
 	}
@@ -578,7 +590,7 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 		return shortError(ctx, addr, err, timeout)
 	}
 	if resp.StatusCode != http.StatusOK {
-		e := &Error{Addr: addr, Status: resp.StatusCode}
+		e := &Error{Addr: addr, Status: resp.StatusCode, secretHint: c.SecretHint}
 		var f struct {
 			Error, Message string
 			Token          uint64
@@ -660,10 +672,16 @@ func (c *Client) base(addr string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--admin %q is not an address: want host:port or [v6]:port, like 127.0.0.1:5626", addr)
 	}
-	if c.TLS != nil && !loopback(host) {
+	if c.TLS != nil && (c.PrefersHTTPS || !loopback(host)) {
 		return "https://" + addr, nil
 	}
 	return "http://" + addr, nil
+}
+
+// mayUseHTTP reports whether HTTPS was only a first try, because a node that listens on loopback has no TLS on its admin port.
+func (c *Client) mayUseHTTP(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	return err == nil && loopback(host)
 }
 
 func loopback(host string) bool {

@@ -51,11 +51,8 @@ func (k *benchCommand) Run(a *app) error {
 }
 
 func (k *benchCommand) driver(a *app) (load.Driver, error) {
-	secret, err := a.secret("--secret-file", a.SecretFile)
-	if err != nil {
-		return nil, err
-	}
-	cfg, err := a.tls()
+	credentials := a.firstCredentials()
+	secret, cfg, err := credentials.secret, credentials.tls, credentials.err
 	switch {
 	case err != nil:
 		return nil, err
@@ -70,13 +67,13 @@ func (k *benchCommand) driver(a *app) (load.Driver, error) {
 		if a.Plaintext {
 			options = append(options, client.Plaintext())
 		}
-		return load.Client{Addrs: a.Addrs, Options: options}, nil
-	case strings.Contains(a.Addrs, ","):
+		return load.Client{Addrs: a.addrs(), Options: options}, nil
+	case strings.Contains(a.addrs(), ","):
 		return nil, failed(ExitFailure, "--driver %s loads one server: give the address of the active node with --addrs; `stile status` tells which it is", k.Driver)
 	case cfg != nil:
 		return nil, failed(ExitFailure, "--driver %s speaks no TLS: use --driver client", k.Driver)
 	}
-	addr := a.Addrs
+	addr := a.addrs()
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), "5625")
 	}
@@ -84,7 +81,7 @@ func (k *benchCommand) driver(a *app) (load.Driver, error) {
 		addr, err = localTarget(a.ctx, addr)
 	}
 	if errors.Is(err, plaintext.ErrRefused) {
-		return nil, failed(ExitFailure, "%s: %w: use --driver client with TLS, or on a trusted network give --plaintext", a.Addrs, plaintext.ErrRefused)
+		return nil, failed(ExitFailure, "%s: %w: use --driver client with TLS, or on a trusted network give --plaintext", a.addrs(), plaintext.ErrRefused)
 	}
 	return load.Raw{Addr: addr, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, err
 }

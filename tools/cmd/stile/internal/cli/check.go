@@ -72,18 +72,21 @@ func (k *checkCommand) settings(a *app) (*probe.Settings, error) {
 	if endsWithPort.MatchString(k.Prefix) {
 		a.warn("warning: %q is taken as the beginning of the key: to check an address, give it with --addrs", k.Prefix)
 	}
+	credentials := a.firstCredentials()
+	if credentials.err != nil {
+		return nil, credentials.err
+	}
 	// With a context that has ended, the client only validates the addresses and the name.
 	ended, cancel := context.WithCancel(a.ctx)
 	cancel()
-	_, err := client.Dial(ended, a.Addrs, client.Name(a.name()))
+	_, err := client.Dial(ended, a.addrs(), client.Name(a.name()))
 	if errors.Is(err, client.ErrInvalid) {
 		return nil, err
 	}
-	credentials := a.readCredentials()
 	return &probe.Settings{
-		Addrs: probe.Split(a.Addrs), Name: a.name(), Secret: credentials.secret, TLS: credentials.tls, Plaintext: a.Plaintext,
+		Addrs: probe.Split(a.addrs()), Name: a.name(), Secret: credentials.secret, TLS: credentials.tls, Plaintext: a.Plaintext,
 		Prefix: k.Prefix, RetryFor: a.retryFor(checkRetry), LookUp: net.DefaultResolver.LookupHost,
-	}, credentials.err
+	}, nil
 }
 
 func (a *app) originOfAddrs() string {
@@ -91,8 +94,10 @@ func (a *app) originOfAddrs() string {
 	switch {
 	case a.given["addrs"] > 0:
 		return "from --addrs"
+	case a.url != nil:
+		return "from " + a.url.Variable
 	case isInEnvironment:
 		return "from STILE_ADDRS"
 	}
-	return "the default, which only this machine shares: to share locks with other machines, set STILE_ADDRS"
+	return "the default, which only this machine shares: to share locks with other machines, set STILE_URL or STILE_ADDRS"
 }

@@ -86,15 +86,15 @@ type CLI struct {
 
 // Globals are the flags of every command.
 type Globals struct {
-	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers (${default}). The default port is 5625."`
+	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers, or a URL without a secret (those of STILE_URL, or ${default}). The default port is 5625."`
 	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long to look for the active node (30s, enough for a restart). The default is 5s for stile check and stile bench, and no wait for stile acquire --no-wait. For stile keep and stile release, 5s is the default and the minimum. stile lead never gives up, and the commands that use --admin ignore this flag."`
 	Name     string         `env:"STILE_NAME" placeholder:"NAME" group:"Servers" help:"How this client appears to operators: 1 to 64 bytes without spaces (stile@HOST:PID)."`
-	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff, top, accounts and old-secrets (${default})."`
+	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff, top, accounts and old-secrets (each host of STILE_URL with the next port, or ${default})."`
 
-	SecretFile      string `env:"STILE_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret that the servers ask for."`
-	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin API (default: --secret-file)."`
+	SecretFile      string `env:"STILE_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret that the servers ask for (the secret of STILE_URL)."`
+	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin API (--secret-file, or the last secret of STILE_URL)."`
 	TLS             bool   `env:"STILE_TLS" group:"Security" help:"Use TLS, with this machine's trusted CAs. The other --tls flags imply it."`
-	TLSCA           string `name:"tls-ca" env:"STILE_TLS_CA" placeholder:"FILE" group:"Security" help:"PEM file with the CA certificates for verifying the servers."`
+	TLSCA           string `name:"tls-ca" env:"STILE_TLS_CA" placeholder:"FILE" group:"Security" help:"PEM file with the CA certificates for verifying the servers (the CA of STILE_URL)."`
 	TLSCert         string `env:"STILE_TLS_CERT" placeholder:"FILE" group:"Security" help:"PEM file with this client's certificate, for mTLS. Needs --tls-key."`
 	TLSKey          string `env:"STILE_TLS_KEY" placeholder:"FILE" group:"Security" help:"PEM file with the private key of --tls-cert."`
 	Plaintext       bool   `env:"STILE_PLAINTEXT" group:"Security" help:"Send secrets without TLS also beyond loopback, on a trusted network."`
@@ -114,7 +114,8 @@ type app struct {
 	model *kong.Application
 	exit  func(int) // exits at once
 
-	warnedOf sync.Map // names of files
+	url      *client.URL // nil for none, and before findURL
+	warnedOf sync.Map    // names of files
 	used     usedCredentials
 	hasPipe  bool // one of the credentials' files can be read only once
 }
@@ -145,7 +146,7 @@ const description = `Examples, with a node (stiled) running on this machine:
 
 stile is the command line of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens. A KEY is the name of a lock. You don't have to create it first.
 
-For nodes on other machines, set STILE_ADDRS to their addresses for clients, and STILE_ADMIN_ADDRS to their admin addresses. Each variable has a flag, which overrides it. In the description of a flag, a value in parentheses is the default.
+For nodes on other machines, set STILE_URL to the URL of the cluster, or STILE_URL_FILE to a file with that URL. A URL gives the addresses, the secret and the CA, as in stiles://SECRET@lock1,lock2,lock3?ca=CA. The flags and their variables override its parts, and a flag overrides its variable. No flag takes a secret. In the description of a flag, a value in parentheses is the default.
 
 Exit statuses of all commands: 121 the lock was busy, 122 no server, 123 the lock is not held or was lost, 125 any other failure of stile, such as wrong usage, a refused secret or certificate, a key that the account may not use, or a quota or limit that is reached.`
 
@@ -245,7 +246,7 @@ func run(args []string, s Streams, log *logqueue.Queue) (status int, err error) 
 	}
 	// man and completion use no settings, and must work in any shell's startup file.
 	if err == nil && command.Command() != "man" && !strings.HasPrefix(command.Command(), "completion") {
-		err = cmp.Or(checkEnviron(parser.Model, os.Environ(), s.Err), checkBlank(command.Flags()))
+		err = cmp.Or(checkNoSecret(command), checkEnviron(parser.Model, os.Environ(), s.Err), checkBlank(command.Flags()))
 	}
 	if out, ok := s.Out.(*output); ok && out.failure() != nil {
 		return ExitFailure, nil // Run prints the error
@@ -268,7 +269,7 @@ func run(args []string, s Streams, log *logqueue.Queue) (status int, err error) 
 	}
 	status, text := explain(err)
 	if text != "" {
-		fmt.Fprintf(s.Err, "stile: %s\n", text)
+		fmt.Fprintf(s.Err, "stile: %s\n", a.forURL(text))
 	}
 	return status, err
 }
@@ -331,6 +332,7 @@ const (
 	plaintextHint         = "To reach these servers, " + plaintext.Cure + "."
 	noNodeHint            = "Is a node running (stiled), and are --addrs or STILE_ADDRS right?"
 	noNodeOrTLSHint       = noNodeHint + " If it uses TLS, give --tls or --tls-ca."
+	adminPortHint         = "--addrs and STILE_ADDRS take the client port. The admin port, 5626 by default, belongs in --admin or STILE_ADMIN_ADDRS."
 )
 
 const limitHint = "A node is at a limit of connections: try again later, close other clients, or have the limit raised."
@@ -389,7 +391,7 @@ func cureForNoServer(e *client.Error) (int, string) {
 		}
 	}
 	if slices.ContainsFunc(e.Addrs, speaksHTTP) {
-		return ExitNoServer, "--addrs and STILE_ADDRS take the client port. The admin port, 5626 by default, belongs in --admin or STILE_ADMIN_ADDRS."
+		return ExitNoServer, adminPortHint
 	}
 	if slices.ContainsFunc(e.Addrs, isAtLimit) {
 		return ExitNoServer, limitHint
@@ -453,10 +455,6 @@ func (a *app) name() string { return cmp.Or(a.Name, defaultName()) }
 
 // connect makes a client of the servers.
 func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Client, error) {
-	err := a.checkDefaultAddrs()
-	if err != nil {
-		return nil, err
-	}
 	// stile reports failures in its own words, which the client's other warnings would repeat.
 	opts = append([]client.Option{client.Logger(slog.New(waitWarnings{a}))}, opts...)
 	opts = append(opts, client.Name(a.name()), client.RetryFor(a.retryFor(defaultRetry)))
@@ -470,7 +468,7 @@ func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Clien
 	if err != nil {
 		return nil, err
 	}
-	return client.Dial(ctx, a.Addrs, append(opts, credentials)...)
+	return client.Dial(ctx, a.addrs(), append(opts, credentials)...)
 }
 
 // connectUnlessSignal is connect for a command that catches signals. A signal cancels it.
@@ -494,6 +492,13 @@ func (a *app) warnings() client.Option {
 
 // admin makes a client of the admin servers.
 func (a *app) admin() (*adminapi.Client, error) {
+	// With its own addresses, the command can't end up at the local node by mistake.
+	if a.hasURL() || !a.givesAdmin() {
+		err := a.findURL()
+		if err != nil {
+			return nil, err
+		}
+	}
 	flag, file := "--admin-secret-file", a.AdminSecretFile
 	if file == "" {
 		flag, file = "--secret-file", a.SecretFile
@@ -506,11 +511,16 @@ func (a *app) admin() (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &adminapi.Client{Secret: secret, TLS: cfg, Plaintext: a.Plaintext, Forward: true}
-	for addr := range strings.SplitSeq(a.Admin, ",") {
-		if addr = strings.TrimSpace(addr); addr != "" {
-			c.Addrs = append(c.Addrs, addr)
+	c := &adminapi.Client{Addrs: splitList(a.Admin), Secret: secret, TLS: cfg, Plaintext: a.Plaintext, Forward: true}
+	if a.url != nil {
+		c.Addrs, secret, err = a.adminOfURL()
+		if err != nil {
+			return nil, err
 		}
+		if c.Secret == "" {
+			c.Secret, c.SecretHint = secret, a.adminSecretHint(secret)
+		}
+		c.TLS, c.PrefersHTTPS = a.url.TLSConfig(cfg), a.url.TLS
 	}
 	if len(c.Addrs) == 0 {
 		return nil, failed(ExitFailure, "no admin address: give --admin or STILE_ADMIN_ADDRS, like 10.0.0.1:5626,10.0.0.2:5626")

@@ -50,6 +50,7 @@ func (manCommand) Run(a *app) error {
 				{Name: "128+N", Text: "lock, once, lead: signal N ended the command, or the wait for the key."},
 			}},
 			{Title: "FILES", Items: []shelldoc.Item{
+				{Name: "URL files", Text: "One URL, for STILE_URL_FILE. Keep them private: chmod 600."},
 				{Name: "Secret files", Text: "One line without spaces. Keep them private: chmod 600."},
 			}},
 			{Title: "SEE ALSO", Text: "stiled(1), flock(1)"},

@@ -37,6 +37,9 @@ func (a *app) warnOfDoubts(command *kong.Context) {
 			a.warn("warning: --%s is given %d times, and only the last one counts: write one list, with commas", list, given[list])
 		}
 	}
+	if a.hasURL() {
+		return // it gives the admin addresses too
+	}
 	_, set := os.LookupEnv("STILE_ADMIN_ADDRS")
 	if ofNode := os.Getenv("STILE_ADMIN"); !set && given["admin"] == 0 && elsewhere(ofNode, a.Admin) &&
 		slices.Contains([]string{"status", "keys", "break", "top"}, command.Selected().Name) {
@@ -91,5 +94,5 @@ func (k *running) splitKey(name string) string {
 	if slices.Index(k.Command, "--") < 1 {
 		return ""
 	}
-	return fmt.Sprintf("the key is %q and the command is %q, which stands before --: a key has no spaces; if that is meant, write: stile %s KEY -- COMMAND…", k.Key, k.Command[0], name)
+	return fmt.Sprintf("the key is %q and the command is %q, which stands before --: a key has no spaces; if that is meant, write: stile %s KEY -- COMMAND…", keyInHint(k.Key), k.Command[0], name)
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -45,6 +44,9 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		if !strings.HasPrefix(name, "STILE_") || slices.Contains(OfServers, name) {
 			continue
 		}
+		if name == urlVariable || name == urlFileVariable {
+			continue
+		}
 		if slices.Contains(mine, name) || ofKubernetes.MatchString(name) {
 			if warning := warningAboutValue(name, value); warning != "" {
 				fmt.Fprintf(stderr, "stile: warning: %s\n", warning)
@@ -66,22 +68,6 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 			continue
 		}
 		fmt.Fprintf(stderr, "stile: warning: %s is ignored, because this version has no such setting. Unless it is for a newer stiled%s\n", shown.Text(name), didYouMean(name, mine))
-	}
-	return nil
-}
-
-// checkDefaultAddrs refuses to lock at the local node if a variable such as STILE_ADDRESS names others (SPEC.md 13.26).
-func (a *app) checkDefaultAddrs() error {
-	if a.given["addrs"] > 0 || os.Getenv("STILE_ADDRS") != "" {
-		return nil
-	}
-	for _, kv := range os.Environ() {
-		name, _, _ := strings.Cut(kv, "=")
-		upper := strings.ToUpper(name)
-		meansAddrs := strings.HasPrefix(upper, "STILE_ADDR") || distance(upper, "STILE_ADDRS") <= 2
-		if meansAddrs && strings.HasPrefix(name, "STILE_") {
-			return failed(ExitFailure, "the environment has %s, but the addresses belong in STILE_ADDRS or --addrs", shown.Text(name))
-		}
 	}
 	return nil
 }
@@ -115,7 +101,7 @@ func didYouMean(name string, known []string) string {
 		return ": " + g.question()
 	}
 	var near []string
-	for _, k := range known {
+	for _, k := range slices.Concat(known, []string{urlVariable, urlFileVariable}) {
 		// Two edits turn a short name into an unrelated one, like TTL into TLS.
 		isLong := len(k) > len("STILE_TLS_CERT")
 		isNear := isTypoOf(name, k) || isLong && distance(name, k) == 2

@@ -15,8 +15,10 @@ type guess struct {
 }
 
 var guesses = []guess{
+	{strings.Fields("URLS URI DSN SERVER_URL"), urlVariable, "stiles://SECRET@HOST,…"},
+	{strings.Fields("URL_PATH URI_FILE"), urlFileVariable, "the path of a file with the URL"},
 	{
-		strings.Fields("ADDR ADDRESS ADDRESSES HOST HOSTS HOSTNAME PORT URL URLS URI DSN SERVER SERVERS SERVER_ADDR SERVER_ADDRESS SERVER_HOST SERVER_PORT SERVER_URL ENDPOINT ENDPOINTS NODE NODES"),
+		strings.Fields("ADDR ADDRESS ADDRESSES HOST HOSTS HOSTNAME PORT SERVER SERVERS SERVER_ADDR SERVER_ADDRESS SERVER_HOST SERVER_PORT ENDPOINT ENDPOINTS NODE NODES"),
 		"STILE_ADDRS", "HOST:PORT,…",
 	},
 	{
@@ -54,12 +56,12 @@ func guessOf(name string) (guess, bool) {
 // because a script may build that from STILE_PORT.
 func warningAboutValue(name, value string) string {
 	isFencingToken := strings.Trim(value, "0123456789") == ""
-	if name == "STILE_TOKEN" && !isFencingToken && os.Getenv("STILE_SECRET_FILE") == "" {
+	if name == "STILE_TOKEN" && !isFencingToken && os.Getenv("STILE_SECRET_FILE") == "" && !hasURLVariable() {
 		return "STILE_TOKEN is for a lock's fencing token, which is a number: did you mean STILE_SECRET_FILE? It takes " + takesSecretFile
 	}
 	g, guessed := guessOf(name)
 	isOfService := strings.Contains(value, "://") // like tcp://10.0.0.1:5625
-	if !guessed || isOfService || value == "" || os.Getenv(g.right) != "" {
+	if !guessed || isOfService || value == "" || os.Getenv(g.right) != "" || hasURLVariable() {
 		return ""
 	}
 	return g.warning(name)

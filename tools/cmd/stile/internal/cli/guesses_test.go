@@ -13,7 +13,9 @@ func TestAGuessedVariableLeadsToTheRightOne(t *testing.T) {
 		status    int
 		want      string
 	}{
-		{"HOST=h URL=tcp://h:1 SERVER=h ENDPOINT=h ENDPOINTS=h ADDRESS=h PORT=5625 SERVER_PORT=5625", 0, "STILE_ADDRS"},
+		{"URI=stiles://hunter2@h DSN=h ULR=h", 0, "STILE_URL"},
+		{"URLFILE=f URL_PATH=f", 0, "STILE_URL_FILE"},
+		{"HOST=h SERVER=h ENDPOINT=h ENDPOINTS=h ADDRESS=h PORT=5625 SERVER_PORT=5625", 0, "STILE_ADDRS"},
 		{"ADDR=h ADRS=h ADDRES=h", 125, "STILE_ADDRS"},
 		{"ADMIN_URL=h ADMIN_PORT=5626 ADMN_ADRS=h", 0, "STILE_ADMIN_ADDRS"},
 		{"PASSWORD=hunter2 TOKEN=hunter2 TOKEN_FILE=f", 0, "STILE_SECRET_FILE"},
@@ -27,7 +29,7 @@ func TestAGuessedVariableLeadsToTheRightOne(t *testing.T) {
 		{"=x T=x", 125, noSuggestion},
 		{"PORT=tcp://10.0.0.1:5625 ADMIN_PORT=tcp://10.0.0.1:5626 SERVER_PORT=udp://10.0.0.1:1 XYZ_PORT=tcp://10.0.0.1:1", 0, silent},
 		{"SERVICE_HOST=10.0.0.1 SERVICE_PORT=5625 SERVER_SERVICE_HOST=10.0.0.1 PORT_5625_TCP=tcp://10.0.0.1:5625 PORT_5625_TCP_PORT=5625", 0, silent},
-		{"KEY=k TOKEN=7 TOKENS=7 LISTEN=:1 PEERS=h:1 ADMIN=off", 0, silent},
+		{"URL=stiles://hunter2@h URL_FILE=f KEY=k TOKEN=7 TOKENS=7 LISTEN=:1 PEERS=h:1 ADMIN=off", 0, silent},
 	} {
 		for _, variable := range strings.Fields(test.variables) {
 			t.Run(variable, func(t *testing.T) {

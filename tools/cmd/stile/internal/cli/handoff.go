@@ -37,7 +37,7 @@ func (*handoffCommand) Help() string {
 
 The new active node keeps the role until it stops or fails, or until the next stile handoff. It does not give the role back to a node of higher priority by itself.
 
-This command always needs the admin secret: give --admin-secret-file.`
+This command always needs the admin secret: use the operators' URL, or give --admin-secret-file.`
 }
 
 func (h *handoffCommand) Run(a *app) error {

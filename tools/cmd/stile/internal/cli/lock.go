@@ -140,7 +140,7 @@ func (k *running) check(name string, a *app) (command job.Command, err error) {
 		args = []string{shell, "-c", k.Shell}
 	}
 	if len(args) == 0 {
-		return command, failed(ExitFailure, "no command: stile %s %s -- COMMAND…; `stile acquire` takes a lock without one", name, k.Key)
+		return command, failed(ExitFailure, "no command: stile %s %s -- COMMAND…; `stile acquire` takes a lock without one", name, keyInHint(k.Key))
 	}
 	if hint := k.splitKey(name); hint != "" {
 		a.warn("warning: %s", hint)
@@ -315,7 +315,7 @@ func (a *app) sayWhyNotRenewed(lock job.Lease) {
 		a.warn("the last renewal was refused: %v", refusal)
 	} else if errors.As(err, &e) && len(e.Addrs) > 0 {
 		_, text := noServer(worded(e, "no server renews the lease"), e)
-		a.warn("%s", text)
+		a.warn("%s", a.forURL(text))
 	}
 }
 

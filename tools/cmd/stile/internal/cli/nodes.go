@@ -26,13 +26,13 @@ type statusCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*statusCommand) Help() string {
-	return `The first table lists the nodes given in --admin. In a cluster, a second table shows each node's view of the other nodes, its peers. Below are each node's role with the reason, the replication mode, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
+	return `The first table lists the nodes of STILE_URL or --admin. In a cluster, a second table shows each node's view of the other nodes, its peers. Below are each node's role with the reason, the replication mode, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
 
 ADMIN is the node's admin address, and NODE is its address for clients. The active node serves clients, and a standby redirects them. READY is the result of /readyz: a standby is ready when it has the complete lock table. HELD counts the held keys, and WAITING the requests that wait for them. EPOCH rises when a node becomes active, which keeps tokens rising. The cluster version says which formats all nodes read, and matters only in an upgrade.
 
 LAG counts the changes that PEER has not applied yet. REPLICATING means that NODE sends its changes to PEER, which as a rule only the active node does. IN SYNC appears in sync and quorum mode, and shows whether the standby keeps up with the active node.
 
-Exit status: 0 if all nodes of --admin answered and are ready, one of them serves, and there is no problem; 1 if there is a problem, 122 if no node answered, 125 if the nodes refused the request. In a rolling restart, check the exit status before you stop each node.`
+Exit status: 0 if all these nodes answered and are ready, one of them serves, and there is no problem; 1 if there is a problem, 122 if no node answered, 125 if the nodes refused the request. In a rolling restart, check the exit status before you stop each node.`
 }
 
 func (k *statusCommand) Run(a *app) error {
@@ -115,17 +115,23 @@ func adminHint(errs []error) (status int, hint string) {
 		case errors.As(err, &certificate):
 			return ExitFailure, certificateHint(certificate, "the nodes' certificates", "--admin")
 		case errors.As(err, &other):
-			return ExitFailure, "Correct the address in --admin or STILE_ADMIN_ADDRS, or the TLS flags."
+			return ExitFailure, adminSettingsHint
 		}
 	}
 	if slices.ContainsFunc(errs, isClientPort) {
 		return ExitNoServer, clientPortHint
 	}
 	if !slices.ContainsFunc(errs, func(err error) bool { return !adminapi.TimedOut(err) }) {
-		return ExitNoServer, "Is the process or its machine stopped, or does the network drop packets? Or are --admin or STILE_ADMIN_ADDRS wrong?"
+		return ExitNoServer, silentAdminHint
 	}
-	return ExitNoServer, "Is a node running, and are --admin or STILE_ADMIN_ADDRS right? They have the --admin addresses of the nodes, not those for clients."
+	return ExitNoServer, noAdminHint
 }
+
+const (
+	adminSettingsHint = "Correct the address in --admin or STILE_ADMIN_ADDRS, or the TLS flags."
+	silentAdminHint   = "Is the process or its machine stopped, or does the network drop packets? Or are --admin or STILE_ADMIN_ADDRS wrong?"
+	noAdminHint       = "Is a node running, and are --admin or STILE_ADMIN_ADDRS right? They have the --admin addresses of the nodes, not those for clients."
+)
 
 const clientPortHint = "--admin and STILE_ADMIN_ADDRS take the admin port, 5626 by default. The client port, 5625 by default, belongs in --addrs or STILE_ADDRS."
 
@@ -486,7 +492,7 @@ Without --soft, KEY is granted to the next waiter at once, as if the lease had e
 
 Exit status: 0 if the lock was broken; 1 if the lock was broken, but the standbys have not confirmed the break; 123 if KEY is not held with this token.
 
-The active node logs the break. This command needs the admin secret: give --admin-secret-file. An account's secret can break only that account's locks.
+The active node logs the break. This command needs the admin secret: use the operators' URL, or give --admin-secret-file. An account's secret can break only that account's locks.
 
 If the nodes have no admin secret, make sure that the holder is dead, and then run stile release KEY --token N instead.`
 }

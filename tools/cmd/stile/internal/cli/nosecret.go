@@ -116,7 +116,7 @@ func (a *app) releaseLine(key string, token uint64, node string) string {
 // addrsOf returns the --addrs that reach a node. A break needs only --admin, so --addrs may be unset.
 func (a *app) addrsOf(node string) string {
 	_, port, err := net.SplitHostPort(node)
-	if err != nil || a.Addrs != defaultAddrs {
+	if err != nil || a.Addrs != defaultAddrs || a.url != nil {
 		return a.Addrs
 	}
 	// A node in a container may know itself by an address that this machine can't reach.

@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"regexp"
+
+	"github.com/stile-lock/stile/client"
 )
 
 // leftovers are what a shell would have removed from a path or replaced. YAML, systemd and
@@ -34,6 +36,9 @@ func checkPath(flag, path string) error {
 	what := leftover(path)
 	if _, err := os.Stat(path); err == nil || what == "" {
 		return nil
+	}
+	if client.IsURL(path) {
+		return misplacedURL(flag)
 	}
 	return failed(ExitFailure, "%s %q has %s, and nothing has that name: write the full path without that", flag, path, what)
 }

@@ -19,13 +19,9 @@ import (
 // credentials reloads the secret and the certificates for each connection, because
 // a job may outlive them. The first read takes as long as it needs, unless ctx ends.
 func (a *app) credentials(ctx context.Context) (client.Option, error) {
-	read := inBackground(func() loaded {
-		a.hasPipe = slices.ContainsFunc([]string{a.SecretFile, a.TLSCA, a.TLSCert, a.TLSKey}, isPipe)
-		return a.readCredentials()
-	})
 	var first loaded
 	select {
-	case first = <-read:
+	case first = <-inBackground(a.firstCredentials):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -39,11 +35,34 @@ func (a *app) credentials(ctx context.Context) (client.Option, error) {
 	return client.Credentials(r.credentials), nil
 }
 
-func (a *app) readCredentials() (l loaded) {
+// firstCredentials finds the URL, and reads each file once.
+func (a *app) firstCredentials() loaded {
+	err := a.findURL()
+	if err != nil {
+		return loaded{err: err}
+	}
+	a.hasPipe = slices.ContainsFunc([]string{a.SecretFile, a.TLSCA, a.TLSCert, a.TLSKey}, isPipe) || a.url != nil && isPipe(a.url.File)
+	return a.credentialsWith(a.url)
+}
+
+// readCredentials reads the files again.
+func (a *app) readCredentials() loaded {
+	if a.url == nil {
+		return a.credentialsWith(nil)
+	}
+	u, err := a.url.Reload()
+	if err != nil {
+		return loaded{err: err}
+	}
+	return a.credentialsWith(u)
+}
+
+func (a *app) credentialsWith(u *client.URL) (l loaded) {
 	l.secret, l.err = a.secret("--secret-file", a.SecretFile)
 	if l.err == nil {
 		l.tls, l.err = a.tls()
 	}
+	l = l.withURL(u, a.addrs())
 	if l.err == nil {
 		a.used.remember(l.secret, l.tls)
 	}

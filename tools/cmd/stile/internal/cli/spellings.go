@@ -29,7 +29,7 @@ func parseAnySpelling(c *CLI, args []string, opts ...kong.Option) (*kong.Kong, *
 		typed, name := otherSpelling(err)
 		at := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg+"=", "--"+typed+"=") })
 		if typed == name || at < 0 {
-			return parser, command, err
+			return parser, command, withoutURL(err)
 		}
 		args[at] = strings.Replace(args[at], typed, name, 1)
 		corrected[name] = append(corrected[name], typed)

@@ -45,6 +45,8 @@ func withAdvice(err error) error {
 	_, notDuration := spelling.Duration(argument)
 	words := ownWords(parse.Context, mistake)
 	switch {
+	case mistake == "unknown flag --url" || mistake == "unknown flag --url-file":
+		return fmt.Errorf("%s: %s", mistake, whereURLBelongs)
 	case len(words) == 1:
 		return fmt.Errorf("%s, did you mean %s?", mistake, words[0]) //nolint:staticcheck // worded like the parser's own suggestions
 	case len(words) > 1:

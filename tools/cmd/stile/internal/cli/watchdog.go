@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,6 +34,9 @@ type releaseOrder struct {
 	// Files are read at the release, because a job may outlive its secret and its certificates.
 	// They are nil if one of them can be read only by stile itself.
 	Files *Globals
+	// A URL in a file has its path and the parts that stay in URL. Any other URL is in URLText.
+	URL     *client.URL
+	URLText string
 	// The credentials at the start of the job, for when the files can't be read. All but the secret are in DER.
 	Secret     string
 	TLS        bool
@@ -71,8 +75,9 @@ func (u *usedCredentials) rememberCAs(state tls.ConnectionState) error {
 
 // releaseOrder returns the encoded order for locks.
 func (a *app) releaseOrder(locks []*client.Lock) (_ []byte, err error) {
-	o := releaseOrder{Tokens: map[string]uint64{}, Addrs: a.Addrs, Name: a.name(), RetryFor: a.retryFor(defaultRetry), Files: a.credentialFiles()}
+	o := releaseOrder{Tokens: map[string]uint64{}, Addrs: a.addrs(), Name: a.name(), RetryFor: a.retryFor(defaultRetry), Files: a.credentialFiles()}
 	o.Plaintext = a.Plaintext
+	o.addURL(a)
 	for _, l := range locks {
 		o.Tokens[l.Key()] = l.Token()
 	}
@@ -104,21 +109,49 @@ func (a *app) credentialFiles() *Globals {
 		if *file == "" {
 			continue
 		}
-		path, err := filepath.Abs(*file)
-		isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/")
-		if err != nil || isDescriptor {
+		*file = pathForWatchdog(*file)
+		if *file == "" {
 			return nil
 		}
-		*file = path
 	}
 	return g
+}
+
+// pathForWatchdog returns "" for a file that only stile itself can read.
+func pathForWatchdog(file string) string {
+	path, err := filepath.Abs(file)
+	isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/")
+	if err != nil || isDescriptor {
+		return ""
+	}
+	return path
+}
+
+func (o *releaseOrder) addURL(a *app) {
+	switch {
+	case a.url == nil:
+	case a.url.Variable == "":
+		o.URLText = a.Addrs
+	case a.url.File == "":
+		o.URLText = os.Getenv(a.url.Variable)
+	default:
+		o.URL = &client.URL{Addrs: a.url.Addrs, TLS: a.url.TLS, File: pathForWatchdog(a.url.File)}
+		if o.URL.File == "" {
+			o.Files = nil
+		}
+	}
 }
 
 func (o *releaseOrder) credentials() client.Option {
 	atStart := o.credentialsAtStart()
 	r := &reloader{read: func() loaded { return atStart }, warn: func(string, ...any) {}, inForce: atStart}
 	if o.Files != nil {
-		a := &app{Globals: *o.Files, Streams: Streams{Err: io.Discard}} // stile has warned of these files before
+		// Stile has warned of these files before. The addresses count as given, because they may not be the URL's.
+		a := &app{Globals: *o.Files, Streams: Streams{Err: io.Discard}, url: o.URL, given: map[string]int{"addrs": 1}}
+		a.Addrs = o.Addrs
+		if o.URLText != "" {
+			a.url, _ = client.FindURL(o.URLText) // stile has parsed it before
+		}
 		r.read = a.readCredentials
 	}
 	return client.Credentials(r.credentials)
