@@ -49,7 +49,8 @@ func (n *urlNode) url(t *testing.T, secrets string) string {
 
 func TestURLIsAllThatACommandNeeds(t *testing.T) {
 	t.Parallel()
-	n := startURLNode(t, "--secret-file", secretFile(t, "hunter2-clients"), "--admin-secret-file", secretFile(t, "hunter2-admin"))
+	accounts := secretFile(t, "billing: {secret-file: '"+secretFile(t, "hunter2-billing")+"', keys: [billing/]}")
+	n := startURLNode(t, "--accounts-file", accounts, "--secret-file", secretFile(t, "hunter2-clients"), "--admin-secret-file", secretFile(t, "hunter2-admin"))
 	clients := []string{"STILE_URL=" + n.url(t, "hunter2-clients@")}
 	operators := []string{"STILE_URL_FILE=" + secretFile(t, n.url(t, "hunter2-clients:hunter2-admin@"))}
 	want := func(env []string, line string, status int, texts ...string) {
@@ -64,8 +65,10 @@ func TestURLIsAllThatACommandNeeds(t *testing.T) {
 	want(clients, "lock outer -v -- "+stile+" lock inner -- echo nested", 0, "nested")
 	want(clients, "bench --duration 50ms --warmup 0s", 0)
 	want(operators, "acquire held --lease 5m", 0)
-	want(operators, "status", 0, n.Admin, "active")
+	want(operators, "status", 0, n.Admin, "active", "The certificate of "+n.Addr+" expires on 20")
 	want(operators, "keys", 0, "held")
+	team := []string{"STILE_URL=" + n.url(t, "hunter2-billing@")}
+	want(team, "lock billing/run -- "+stile+" keys", 0, "billing/run")
 	want(nil, "holder held --secret-file "+secretFile(t, "hunter2-clients")+" --addrs "+n.url(t, ""), 0)
 
 	want(clients, "status", 125, "use the operators' URL")

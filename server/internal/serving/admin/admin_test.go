@@ -165,6 +165,9 @@ func TestCertificates(t *testing.T) {
 	if _, body, _ := get(h, "GET", "/status"); json.Unmarshal([]byte(body), &got) != nil || len(got.Problems) != 1 || !strings.Contains(got.Problems[0], "node.pem expires at") {
 		t.Errorf("/status: %s", body)
 	}
+	if _, body, _ := get(h, "GET", "/status"); !strings.Contains(body, `"certificate_expires": "`+soon.UTC().Format(time.RFC3339Nano)) {
+		t.Errorf("/status: %s", body)
+	}
 	_, body, _ := get(h, "GET", "/metrics")
 	for which, at := range map[string]time.Time{"node": soon, "authority": late} {
 		_, value, ok := strings.Cut(body, `stile_certificate_expiry_timestamp_seconds{certificate="`+which+`"} `)
@@ -174,7 +177,7 @@ func TestCertificates(t *testing.T) {
 		}
 	}
 	s.cfg.Certificates = nil
-	if _, body, _ := get(h, "GET", "/status"); !strings.Contains(body, `"problems": []`) {
+	if _, body, _ := get(h, "GET", "/status"); !strings.Contains(body, `"problems": []`) || strings.Contains(body, "certificate_expires") {
 		t.Errorf("without TLS: %s", body)
 	}
 }

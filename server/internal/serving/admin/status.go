@@ -7,6 +7,7 @@ import (
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/serving/node"
+	"github.com/stile-lock/stile/server/internal/settings/certs"
 )
 
 // snapshot returns the state of the node and its problems.
@@ -71,6 +72,21 @@ type status struct {
 	Started  time.Time `json:"started"`
 	Now      time.Time `json:"now"`
 	Changes  []change  `json:"changes"` // the newest first
+
+	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+}
+
+// certificateExpires returns the zero time for a node without TLS.
+func (s *Server) certificateExpires() time.Time {
+	if s.cfg.Certificates == nil {
+		return time.Time{}
+	}
+	for _, e := range s.cfg.Certificates() {
+		if e.Which == certs.Node {
+			return e.At.UTC()
+		}
+	}
+	return time.Time{}
 }
 
 func (s *Server) status(w http.ResponseWriter, r *http.Request) {
@@ -83,5 +99,7 @@ func (s *Server) status(w http.ResponseWriter, r *http.Request) {
 		Started:  s.cfg.Started.UTC(),
 		Now:      instant(time.Now()),
 		Changes:  scopeOf(r).changes(s.changes()),
+
+		CertificateExpires: s.certificateExpires(),
 	})
 }

@@ -125,6 +125,9 @@ type Status struct {
 	// Replication is async, sync or quorum.
 	Replication string `json:"replication"`
 
+	// CertificateExpires is zero without TLS, and for a node of an older release.
+	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+
 	// Account is set for the secret of one: the numbers are its own, without Counts and Problems.
 	Account string `json:"account,omitempty"`
 }

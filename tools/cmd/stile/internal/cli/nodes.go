@@ -26,7 +26,7 @@ type statusCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*statusCommand) Help() string {
-	return `The first table lists the nodes of STILE_URL or --admin. In a cluster, a second table shows each node's view of the other nodes, its peers. Below are each node's role with the reason, the replication mode, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
+	return `The first table lists the nodes of STILE_URL or --admin. In a cluster, a second table shows each node's view of the other nodes, its peers. Below are each node's role with the reason, the replication mode, the cluster version, when each node's certificate expires, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
 
 ADMIN is the node's admin address, and NODE is its address for clients. The active node serves clients, and a standby redirects them. READY is the result of /readyz: a standby is ready when it has the complete lock table. HELD counts the held keys, and WAITING the requests that wait for them. EPOCH rises when a node becomes active, which keeps tokens rising. The cluster version says which formats all nodes read, and matters only in an upgrade.
 
@@ -206,9 +206,30 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	if line := clusterVersion(nodes); line != "" {
 		a.say(normal, line)
 	}
+	for _, line := range certificateLines(nodes, time.Now()) {
+		a.say(normal, line)
+	}
 	if note := adminapi.AccountNote(nodes); note != "" {
 		a.say(normal, note)
 	}
+}
+
+// certificateLines tells when the certificate of each node expires. A node without TLS has no line, and
+// neither has a node of a release that doesn't tell.
+func certificateLines(nodes []adminapi.Answer[adminapi.Status], now time.Time) (lines []string) {
+	for _, n := range nodes {
+		if n.Got == nil || n.Got.CertificateExpires.IsZero() {
+			continue
+		}
+		at := n.Got.CertificateExpires
+		date := at.UTC().Format("2006-01-02 15:04 MST")
+		when := "expires on " + date + ", in " + short(at.Sub(now))
+		if at.Before(now) {
+			when = "expired on " + date
+		}
+		lines = append(lines, "The certificate of "+shown.Text(n.Got.Addr)+" "+when)
+	}
+	return lines
 }
 
 // releaseOf is the node's version, or its commit if it was built without one.
