@@ -6,29 +6,27 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/alecthomas/kong"
-
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/adminapi"
 )
 
 type handoffCommand struct {
-	Node *nodeID `arg:"" optional:"" help:"The id of the node, as stile status --json shows it. Default: the standby of highest priority."`
+	Node *string `arg:"" optional:"" help:"The node's address or host, as stile status shows it, or the node's id. Default: the standby of highest priority."`
 }
 
-type nodeID uint8
-
-// Decode implements kong.MapperValue.
-func (id *nodeID) Decode(ctx *kong.DecodeContext) error {
-	t, err := ctx.Scan.PopValue("id")
-	if err != nil {
-		return err
+// target returns the id of the node, or nil for the default.
+func (h *handoffCommand) target(nodes []adminapi.Answer[adminapi.Status]) (*uint8, error) {
+	if h.Node == nil {
+		return nil, nil
 	}
-	n, err := strconv.ParseUint(t.String(), 0, 8)
-	if err != nil {
-		return fmt.Errorf("%q is not the id of a node: give the number after # in its entry of --peers, or else its position there, from 0; `stile status --json` shows it as cluster.id", t.String())
+	number, err := strconv.ParseUint(*h.Node, 0, 8)
+	if err == nil {
+		return new(uint8(number)), nil
 	}
-	*id = nodeID(n)
-	return nil
+	if len(namesOf(nodes)) == 0 {
+		return nil, noNode(nodes)
+	}
+	id, err := idOf(*h.Node, nodes)
+	return &id, err
 }
 
 // Help is shown by --help, and in the man page.
@@ -49,9 +47,13 @@ func (h *handoffCommand) Run(a *app) error {
 	if refusedAll(nodes) {
 		return failed(ExitFailure, "%w\nA handoff needs the admin secret.", noNode(nodes))
 	}
+	target, err := h.target(nodes)
+	if err != nil {
+		return err
+	}
 	var tried []error
 	for _, addr := range likelyFirst(nodes) {
-		active, err := api.HandOff(a.ctx, addr, (*uint8)(h.Node))
+		active, err := api.HandOff(a.ctx, addr, target)
 		var e *adminapi.Error
 		switch {
 		case err == nil:

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stile-lock/stile/protocol/testca"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/adminapi"
 )
 
 func written(t *testing.T, text string) string {
@@ -104,19 +106,21 @@ func TestDoubtfulCommandLines(t *testing.T) {
 }
 
 func TestHandoffTakesAnID(t *testing.T) {
-	var c CLI
-	parser, err := New(&c)
-	if err != nil {
-		t.Fatal(err)
+	nodes := []adminapi.Answer[adminapi.Status]{{Addr: "a:2", Got: &adminapi.Status{Addr: "a:1"}}}
+	target := func(args ...string) (*uint8, error) {
+		var c CLI
+		_, _, err := parseAnySpelling(&c, append([]string{"handoff"}, args...))
+		must(t, err)
+		return c.Handoff.target(nodes)
 	}
-	if _, err := parser.Parse([]string{"handoff"}); err != nil || c.Handoff.Node != nil {
-		t.Errorf("without one: %v, %v", c.Handoff.Node, err)
+	if id, err := target(); err != nil || id != nil {
+		t.Errorf("without one: %v, %v", id, err)
 	}
-	if _, err := parser.Parse([]string{"handoff", "2"}); err != nil || *c.Handoff.Node != 2 {
-		t.Errorf("%v, %v", c.Handoff.Node, err)
+	if id, err := target("2"); err != nil || *id != 2 {
+		t.Errorf("%v, %v", id, err)
 	}
-	for _, wrong := range []string{"127.0.0.1:5625", "256"} {
-		if _, err := parser.Parse([]string{"handoff", wrong}); err == nil || !strings.Contains(err.Error(), "stile status --json") {
+	for _, wrong := range []string{"127.0.0.1:5625", "256", ""} {
+		if _, err := target(wrong); err == nil || !strings.Contains(err.Error(), "a:1 (id 0)") {
 			t.Errorf("%s: %v", wrong, err)
 		}
 	}

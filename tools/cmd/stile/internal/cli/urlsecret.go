@@ -86,8 +86,8 @@ func misplacedURL(where string) error {
 
 // textsOf returns the strings of a flag or an argument.
 func textsOf(target reflect.Value) []string {
-	if target.Kind() == reflect.String {
-		return []string{target.String()}
+	if value := reflect.Indirect(target); value.Kind() == reflect.String {
+		return []string{value.String()}
 	}
 	texts, _ := reflect.TypeAssert[[]string](target)
 	return texts
