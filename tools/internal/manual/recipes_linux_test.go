@@ -1,6 +1,8 @@
 package manual
 
 import (
+	"encoding/base64"
+	"encoding/pem"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -216,11 +218,15 @@ func testCrontab(t *testing.T, programs string) {
 	if install == nil {
 		t.Fatal("the page doesn't say how the secret gets to the machine")
 	}
-	m.want(t, "cp "+secret+" . && cp "+ca.File+" ca.pem && USER=$(id -u) && "+string(install[1]), 0, nil)
+	caPEM, err := os.ReadFile(ca.File)
+	ok(t, err)
+	caBlock, _ := pem.Decode(caPEM)
+	url := "stiles://the-secret-of-the-clients@" + m.node.Addr + "?ca=" + base64.RawURLEncoding.EncodeToString(caBlock.Bytes)
+	m.want(t, "mkdir prod && echo '"+url+"' >prod/clients.url && USER=$(id -u) && "+string(install[1]), 0, nil)
 
 	crontab := recipe(t, "docs/cron-jobs.md", "0 4 * * *")
 	variables := regexp.MustCompile(`(?m)^\w+=.*\n`).FindAllString(crontab, -1)
-	cron := "set -a\nPATH=/usr/bin:/bin\n" + strings.Join(variables, "") + "STILE_ADDRS=" + m.node.Addr + "\n"
+	cron := "set -a\nPATH=/usr/bin:/bin\n" + strings.Join(variables, "")
 	for key, work := range map[string][]string{"nightly": {"nightly"}, "sync": {"sync"}, "backup": {"dump", "upload"}} {
 		m.want(t, cron+cronCommand(line(t, crontab, "once "+key)), 0, work, "KEY="+key)
 	}
