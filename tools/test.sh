@@ -20,7 +20,7 @@ together=(
   ./tools/cmd/stile ./conformance/testee ./server/e2e/goclient ./client/stilecron ./conformance/internal/mutants/cluster
   ./server/e2e/procedures ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual
   ./tools/bench/cmd/... ./tools/bench/internal/workload ./tools/bench/internal/relay ./tools/bench/internal/speed
-  ./tools/cmd/stile/shelldoc ./conformance/internal/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
+  ./tools/cmd/stile/shelldoc ./tools/cmd/stile/internal/setup ./conformance/internal/mutants/example ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
 # It also has the rest of these folders, which test our own tools and not the product.
 tooling=(./conformance/... ./tools/bench/... ./tools/internal/fake ./tools/internal/load ./protocol/internal/gencodes ./protocol/internal/genvectors)

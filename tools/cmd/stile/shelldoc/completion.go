@@ -50,7 +50,7 @@ func valueCases(b *strings.Builder, indent string, list []*kong.Flag) {
 func bash(app *kong.Application) string {
 	var b strings.Builder
 	var all []string
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		all = append(all, n.Name)
 	}
 	fmt.Fprintf(&b, "# Completions of %s for bash.\n\n", app.Name)
@@ -81,12 +81,12 @@ func bash(app *kong.Application) string {
 		}
 	}
 	collect(flags(app.Node))
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		collect(flags(n))
 	}
 	fmt.Fprintf(&b, "        %s) skip=1 ;;\n", strings.Join(valued, "|"))
 	b.WriteString("        --)\n")
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		if passes(n) {
 			fmt.Fprintf(&b, "            if [[ $cmd == %s ]]; then _%s_command $((i + 1)); return; fi\n", n.Name, app.Name)
 		}
@@ -98,7 +98,7 @@ func bash(app *kong.Application) string {
     done
     case $cmd in
 `)
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		fmt.Fprintf(&b, "    %s)\n        case $prev in\n", n.Name)
 		valueCases(&b, "        ", flags(n))
 		b.WriteString("        esac ;;\n")
@@ -107,7 +107,7 @@ func bash(app *kong.Application) string {
 	valueCases(&b, "    ", flags(app.Node))
 	fmt.Fprintf(&b, "    esac\n    local global=%s\n    case $cmd in\n", quote(flagWords(flags(app.Node))))
 	fmt.Fprintf(&b, "    '')\n        if [[ $cur == -* ]]; then COMPREPLY=($(compgen -W \"$global\" -- \"$cur\"))\n        else COMPREPLY=($(compgen -W %s -- \"$cur\")); fi ;;\n", quote(strings.Join(all, " ")))
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		fmt.Fprintf(&b, "    %s)\n        if [[ $cur == -* ]]; then COMPREPLY=($(compgen -W %s\" $global\" -- \"$cur\"))\n", n.Name, quote(flagWords(flags(n))))
 		for i, p := range n.Positional {
 			if c := choices(p); c != nil {
@@ -163,11 +163,11 @@ func zsh(app *kong.Application) string {
 	}
 	// Not commands: zsh itself has a parameter of that name.
 	b.WriteString("    )\n    verbs=(\n")
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		fmt.Fprintf(&b, "        %s\n", quote(n.Name+":"+strings.ReplaceAll(n.Help, ":", "\\:")))
 	}
 	b.WriteString("    )\n    (( $#verbs )) || { _arguments $global; return }\n    _arguments -C $global '1: :->command' '*:: :->argument'\n    case $state in\n    command) _describe command verbs ;;\n    argument)\n        case $words[1] in\n")
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		end := "" // of options, by --
 		if passes(n) {
 			end = "-S "
@@ -201,7 +201,7 @@ func zshText(s string) string {
 func fish(app *kong.Application) string {
 	var b strings.Builder
 	var all []string
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		all = append(all, n.Name)
 	}
 	fmt.Fprintf(&b, "# Completions of %s for fish.\n\n", app.Name)
@@ -240,10 +240,10 @@ function __%s_command
 end
 `, app.Name)
 	none := "not __fish_seen_subcommand_from " + strings.Join(all, " ")
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		fmt.Fprintf(&b, "complete -c %s -n %s -a %s -d %s\n", app.Name, fishQuote(none), n.Name, fishQuote(n.Help))
 	}
-	for _, n := range commands(app) {
+	for _, n := range firstWords(app) {
 		in := "__fish_seen_subcommand_from " + n.Name
 		for _, f := range flags(n) {
 			line(in, f)

@@ -40,7 +40,7 @@ func Man(app *kong.Application, p Page) string {
 		if i > 0 {
 			m.macro("br")
 		}
-		m.line(`\fB` + escape(app.Name+" "+n.Name) + `\fR` + synopsis(n))
+		m.line(`\fB` + escape(app.Name+" "+n.Path()) + `\fR` + synopsis(n))
 	}
 	m.macro("SH", "DESCRIPTION")
 	m.text(app.Help)
@@ -50,7 +50,7 @@ func Man(app *kong.Application, p Page) string {
 		options += " OF ALL COMMANDS"
 	}
 	for _, n := range list {
-		m.macro("SS", app.Name+" "+n.Name+plainSynopsis(n))
+		m.macro("SS", app.Name+" "+n.Path()+plainSynopsis(n))
 		m.text(n.Help)
 		m.text(n.Detail)
 		for _, v := range n.Positional {
@@ -188,6 +188,9 @@ func argument(v *kong.Value) string {
 	name := strings.ToUpper(v.Name)
 	if v.Passthrough {
 		return "COMMAND…"
+	}
+	if v.IsSlice() {
+		return name + "…"
 	}
 	return name
 }

@@ -3,17 +3,36 @@
 package shelldoc
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
 )
 
-// commands lists the visible commands of a program, those of one level.
-func commands(app *kong.Application) (list []*kong.Node) {
+// commands lists the visible commands that a user can run. The Path of a subcommand is its whole name.
+func commands(app *kong.Application) []*kong.Node { return app.Leaves(true) }
+
+// firstWords lists the visible commands of the first level, for completions. A command with subcommands gets
+// their names as its first argument, and the flags of them all.
+func firstWords(app *kong.Application) (list []*kong.Node) {
 	for _, n := range app.Children {
-		if n.Type == kong.CommandNode && !n.Hidden {
-			list = append(list, n)
+		if n.Type != kong.CommandNode || n.Hidden {
+			continue
 		}
+		word := *n
+		var subcommands []string
+		for _, child := range n.Children {
+			subcommands = append(subcommands, child.Name)
+			for _, f := range child.Flags {
+				if !slices.ContainsFunc(word.Flags, func(other *kong.Flag) bool { return other.Name == f.Name }) {
+					word.Flags = append(slices.Clip(word.Flags), f)
+				}
+			}
+		}
+		if len(subcommands) > 0 {
+			word.Positional = []*kong.Positional{{Name: "command", Enum: strings.Join(subcommands, ",")}}
+		}
+		list = append(list, &word)
 	}
 	return list
 }

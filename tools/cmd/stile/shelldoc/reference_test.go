@@ -46,24 +46,28 @@ func TestReference(t *testing.T) {
 // guides has, for each command, a link to the page that explains it. The reference leaves out
 // the command's long help, which would repeat that page. TestLinks checks the links.
 var guides = map[string]string{
-	"lock":        "[Run a command under a lock](command-line.md#run-a-command-under-a-lock)",
-	"once":        "[Cron jobs](cron-jobs.md)",
-	"lead":        "[Leader election](leader-election.md)",
-	"acquire":     scriptsGuide,
-	"keep":        scriptsGuide,
-	"release":     scriptsGuide,
-	"holder":      "[Who holds a key](patterns.md#who-holds-a-key)",
-	"key-of":      "[Keys](clients.md#keys)",
-	"check":       "[Check that locks work](command-line.md#check-that-locks-work)",
-	"status":      "[The status](monitoring.md#the-status)",
-	"keys":        "[Who is in the way](stuck-locks.md#who-is-in-the-way)",
-	"history":     "[Who held it](accounts.md#who-held-it)",
-	"break":       "[Breaking a lock](stuck-locks.md#breaking-a-lock)",
-	"handoff":     "[Move the active role](cluster.md#move-the-active-role)",
-	"top":         "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
-	"bench":       "[Measure your own servers](performance.md#measure-your-own-servers)",
-	"accounts":    "[See the quotas](accounts.md#see-the-quotas)",
-	"old-secrets": "[Change an account's secret](accounts.md#change-an-accounts-secret)",
+	"lock":          "[Run a command under a lock](command-line.md#run-a-command-under-a-lock)",
+	"once":          "[Cron jobs](cron-jobs.md)",
+	"lead":          "[Leader election](leader-election.md)",
+	"acquire":       scriptsGuide,
+	"keep":          scriptsGuide,
+	"release":       scriptsGuide,
+	"holder":        "[Who holds a key](patterns.md#who-holds-a-key)",
+	"key-of":        "[Keys](clients.md#keys)",
+	"check":         "[Check that locks work](command-line.md#check-that-locks-work)",
+	"status":        "[The status](monitoring.md#the-status)",
+	"keys":          "[Who is in the way](stuck-locks.md#who-is-in-the-way)",
+	"history":       "[Who held it](accounts.md#who-held-it)",
+	"break":         "[Breaking a lock](stuck-locks.md#breaking-a-lock)",
+	"handoff":       "[Move the active role](cluster.md#move-the-active-role)",
+	"top":           "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
+	"bench":         "[Measure your own servers](performance.md#measure-your-own-servers)",
+	"accounts":      "[See the quotas](accounts.md#see-the-quotas)",
+	"setup create":  "[Set it up](cluster.md#set-it-up)",
+	"setup account": "[Create an account](accounts.md#create-an-account)",
+	"setup renew":   "[Renew the certificates](security.md#renew-the-certificates)",
+	"setup nodes":   "[Add, replace or remove a node](cluster.md#add-replace-or-remove-a-node)",
+	"old-secrets":   "[Change an account's secret](accounts.md#change-an-accounts-secret)",
 }
 
 const scriptsGuide = "[Locks for scripts](command-line.md#locks-for-scripts)"
@@ -73,7 +77,7 @@ func reference(app *kong.Application) string {
 	page := markdown{literals: literalsOf(app), flagsOfLock: make(map[flagText]bool)}
 	var links []string
 	for _, n := range shelldoc.Commands(app) {
-		links = append(links, fmt.Sprintf("[`%s`](#stile-%[1]s)", n.Name))
+		links = append(links, fmt.Sprintf("[`%s`](#stile-%s)", n.Path(), strings.ReplaceAll(n.Path(), " ", "-")))
 	}
 	page.WriteString("\nThe commands are " + strings.Join(links, ", ") + ".\n")
 	page.WriteString("\n## Global flags\n\nEvery command accepts these flags. A flag overrides its environment variable.\n\n")
@@ -88,7 +92,7 @@ func reference(app *kong.Application) string {
 func literalsOf(app *kong.Application) *regexp.Regexp {
 	var names []string
 	for _, n := range shelldoc.Commands(app) {
-		names = append(names, n.Name)
+		names = append(names, n.Path())
 	}
 	commands := `\b(sudo )?stiled?( (` + strings.Join(names, "|") + `))?\b([@-][\w:/]+)?`
 	flags := `\B--[a-z][a-z-]*( (\d\w*|quorum|day|week|off|client)\b)?|\B-[a-z]\b|\B--\B`
@@ -115,12 +119,12 @@ func (m *markdown) row(name, help string) {
 }
 
 func (m *markdown) command(n *kong.Node) {
-	m.WriteString("## stile " + n.Name + "\n\n" + m.prose(n.Help))
-	guide, hasGuide := guides[n.Name]
+	m.WriteString("## stile " + n.Path() + "\n\n" + m.prose(n.Help))
+	guide, hasGuide := guides[n.Path()]
 	if hasGuide {
 		m.WriteString(" Guide: " + guide + ".")
 	}
-	m.WriteString("\n\n```text\nstile " + n.Name + shelldoc.PlainSynopsis(n) + "\n```\n\n")
+	m.WriteString("\n\n```text\nstile " + n.Path() + shelldoc.PlainSynopsis(n) + "\n```\n\n")
 	m.parameters(n)
 }
 

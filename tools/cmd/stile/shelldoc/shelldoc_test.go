@@ -36,6 +36,12 @@ func every(app *kong.Application) (commands, flags []string) {
 		for _, f := range n.Flags {
 			flags = append(flags, f.Name)
 		}
+		for _, subcommand := range n.Children {
+			commands = append(commands, subcommand.Path())
+			for _, f := range subcommand.Flags {
+				flags = append(flags, f.Name)
+			}
+		}
 	}
 	return commands, flags
 }
@@ -70,7 +76,8 @@ func TestCompletionsAreWhole(t *testing.T) {
 				}
 			}
 			for _, c := range commands {
-				if !strings.Contains(text, c) {
+				words := strings.Fields(c)
+				if !strings.Contains(text, words[len(words)-1]) {
 					t.Errorf("no command %s", c)
 				}
 			}

@@ -75,6 +75,7 @@ type CLI struct {
 	Top     topCommand     `cmd:"" help:"Show a live view of nodes and keys."`
 	Bench   benchCommand   `cmd:"" help:"Put load on the servers, check every answer, and measure."`
 
+	Setup      setupCommand      `cmd:"" help:"Make and change the files of a secure cluster."`
 	Accounts   accountsCommand   `cmd:"" help:"Show the quotas of accounts, and how much of each is in use."`
 	OldSecrets oldSecretsCommand `cmd:"" help:"Show the connections that use an old secret of an account, or close them."`
 
