@@ -28,7 +28,6 @@
 //   - addressspace_linux_test.go: a node under ulimit -v
 //   - proxytimeout_test.go: a PROXY header that comes late
 //   - admin_test.go, check_test.go, proxy_test.go: the admin port and its probes
-//   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
 //   - clock_test.go: the repair in docs/troubleshooting.md after a clock was far ahead
 //   - log_test.go: a log that nobody reads
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP

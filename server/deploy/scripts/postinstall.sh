@@ -30,7 +30,7 @@ if [ "$1" = configure ] && [ ! -e "$settings" ] && [ ! -L "$settings" ]; then
 	fi
 fi
 
-no_node="stile: a machine that only runs jobs needs no node: set STILE_ADDRS to the addresses of the shared nodes, and run: stile check"
+no_node="stile: a machine that only runs jobs needs no node: set STILE_URL_FILE to a file with the URL of the shared nodes, and run: stile check"
 if [ -n "$root" ]; then
 	:
 elif [ -d /run/systemd/system ]; then
@@ -41,6 +41,7 @@ elif [ -d /run/systemd/system ]; then
 		echo "stile: in a cluster, wait for each node before the next: timeout 60 sh -c 'until stiled --config /etc/stile/stiled.yaml --check readyz; do sleep 1; done'"
 	else
 		echo "stile: settings are in /etc/stile/stiled.yaml; to start: systemctl enable --now stiled"
+		echo "stile: for a cluster, or a node that serves other machines, don't start it yet: see stile setup --help"
 		echo "$no_node"
 	fi
 else

@@ -14,7 +14,8 @@
 # `journalctl -u stiled` says what was reloaded. To change the cluster secret, replace it on all
 # nodes within a minute and don't restart them: nodes with different secrets reject each other.
 
-# A single node that serves this machine.
+# A single node that serves this machine. For a node that serves other machines, or for a
+# cluster, `stile setup create` makes this file, with all secrets and certificates.
 listen: 127.0.0.1:5625
 admin: 127.0.0.1:5626
 state-dir: /var/lib/stile

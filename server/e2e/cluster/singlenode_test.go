@@ -3,6 +3,7 @@ package cluster
 import (
 	"crypto/tls"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -17,17 +18,19 @@ const (
 	clusterCure    = "restart one node at a time"
 )
 
-// A node that ran with the defaults changes to the file of docs/install.md. A lock and its token
-// survive that change, a stop and a crash. The rig's flags override the file's address and its state directory.
+// A node that ran with the defaults changes to the file of docs/production.md, without the settings of a cluster. A lock
+// and its token survive that change, a stop and a crash. The rig's flags override the file's addresses and its state directory.
 func TestPermanentInstallation(t *testing.T) {
 	t.Parallel()
-	_, settings := documentedBlock(t, "install.md", "A permanent installation")
+	_, settings := documentedBlock(t, "production.md", "A complete configuration file")
+	settings = regexp.MustCompile(`(?m)^(peers|replication|tls-ca|cluster-secret-file):.*\n`).ReplaceAllString(settings, "")
 	ca := testca.New(t, "ours")
 	cert, key := ca.Issue("n1", []string{"lock1.example"}, nil)
 	file := fileWith(t, strings.NewReplacer(
 		"/etc/stile/secrets/n1.pem", cert, "/etc/stile/secrets/n1.key", key,
 		"/etc/stile/secrets/clients", fileWith(t, "the-secret-of-the-clients"),
 		"/etc/stile/secrets/admin", fileWith(t, "the-secret-of-the-operators"),
+		"/etc/stile/secrets/read", fileWith(t, "the-secret-of-prometheus"),
 	).Replace(settings))
 	checkSettings(t, file)
 

@@ -21,7 +21,7 @@ type caChange struct {
 }
 
 func (change caChange) follow(t *testing.T, mode string) *cluster {
-	settings := documentedFile(t, "production.md", "A complete configuration file")
+	settings := documentedSettings(t)
 	if change.mutual {
 		settings += "tls-client-ca: " + secretsDir + "/" + caFile
 	}
@@ -40,15 +40,16 @@ func (change caChange) follow(t *testing.T, mode string) *cluster {
 		{"Give every node a CA file that contains both the old CA and the new CA. Wait until each node logs `changed file reloaded`.", func() {
 			c.awaitReload("", func() { c.giveNodes(caFile, both) })
 		}},
-		{"Give every client that CA file too, and with mTLS a certificate from the new CA.", func() {
+		{"Give every client and Prometheus that CA file too. In the URLs, put both CAs into `ca`, with a comma between them. " +
+			"With mTLS, give each client a certificate from the new CA.", func() {
 			c.giveClients(caFile, both)
 			issueToClients(newCA)
 		}},
-		{"Restart each client that doesn't get these files from environment variables.", func() { c.restartClients(readsFilesOnce) }},
+		{"Restart each client that doesn't read these from files that environment variables name.", func() { c.restartClients(readsFilesOnce) }},
 		{"Give every node a certificate from the new CA. Wait until each node logs `changed file reloaded`.", func() {
 			c.awaitReload("", func() { c.issueToNodes(newCA) })
 		}},
-		{"Remove the old CA from the CA files.", func() { c.trustOnly(newCA) }},
+		{"Remove the old CA from the CA files and the URLs.", func() { c.trustOnly(newCA) }},
 	})
 	return c
 }

@@ -27,7 +27,7 @@ type changingCluster struct {
 }
 
 func (change listChange) follow(t *testing.T, mode string) *cluster {
-	c := &changingCluster{cluster: newCluster(t, mode, documentedFile(t, "cluster.md", "Set it up"))}
+	c := &changingCluster{cluster: newCluster(t, mode, documentedSettings(t))}
 	if change.from != nil {
 		c.list = c.machines(change.from...)
 	}

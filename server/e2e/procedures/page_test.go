@@ -45,6 +45,12 @@ func documentedFile(t *testing.T, page, heading string) string {
 	return block[1]
 }
 
+// documentedSettings returns the manual's file for a node with its own CA. The rig's flag overrides its mode.
+func documentedSettings(t *testing.T) string {
+	t.Helper()
+	return documentedFile(t, "production.md", "A complete configuration file")
+}
+
 // numberedSteps returns the words of the numbered lists in a text, without numbers, line ends and links' targets.
 func numberedSteps(text string) string {
 	var words []string

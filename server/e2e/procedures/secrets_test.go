@@ -11,8 +11,7 @@ import (
 type rotation struct{ file string }
 
 func (r rotation) follow(t *testing.T, mode string) *cluster {
-	settings := documentedFile(t, "cluster.md", "Set it up")
-	c := newCluster(t, mode, settings+"read-secret-file: "+secretsDir+"/"+readSecret)
+	c := newCluster(t, mode, documentedSettings(t))
 	if r.file == readSecret {
 		c.operatorFile = readSecret
 	}
@@ -25,11 +24,11 @@ func (r rotation) follow(t *testing.T, mode string) *cluster {
 			c.awaitReload("accepted=2", func() { c.giveNodes(r.file, newSecret+"\n"+oldSecret) })
 			until(t, c.checkStatus)
 		}},
-		{"Give the clients the new secret.", func() {
+		{"Give the clients the new secret, also in their URLs.", func() {
 			c.giveClients(r.file, newSecret)
 			until(t, c.checkStatus)
 		}},
-		{"Restart each client that is not configured with a secret file. Without `admin-secret-file`, Prometheus may be using the client secret too.", func() {
+		{"Restart each client that doesn't read it from a file. Without `admin-secret-file`, Prometheus may be using the client secret too.", func() {
 			if r.file == c.clientFile {
 				c.restartClients(readsFilesOnce)
 			}
@@ -42,7 +41,7 @@ func (r rotation) follow(t *testing.T, mode string) *cluster {
 }
 
 func rotateClusterSecret(t *testing.T, mode string) *cluster {
-	c := newCluster(t, mode, documentedFile(t, "cluster.md", "Set it up"))
+	c := newCluster(t, mode, documentedSettings(t))
 	c.setUp()
 
 	c.follow("security.md", "Rotate the cluster secret", []step{
@@ -56,7 +55,7 @@ func rotateClusterSecret(t *testing.T, mode string) *cluster {
 
 func rotateAccountSecret(t *testing.T, mode string) *cluster {
 	const account = "billing"
-	settings := documentedFile(t, "cluster.md", "Set it up")
+	settings := documentedSettings(t)
 	c := newCluster(t, mode, settings+"accounts-file: "+secretsDir+"/accounts.yaml")
 	accounts := documentedFile(t, "accounts.md", "Create an account")
 	c.giveNodes("accounts.yaml", strings.ReplaceAll(accounts, "secrets/", ""))

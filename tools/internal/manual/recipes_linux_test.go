@@ -73,7 +73,7 @@ func TestRecipes(t *testing.T) {
 	ok(t, os.WriteFile(filepath.Join(programs, "stand-in"), []byte(standIn), 0o700))
 	for name, test := range map[string]func(*testing.T, string){
 		"scripts": testScripts, "calls": testCalls, "longer script": testLongerScript,
-		"crontab": testCrontab, "daemon": testDaemon, "TLS": testTLS,
+		"crontab": testCrontab, "daemon": testDaemon, "TLS": testTLS, "own CA": testOwnCA,
 		"signals": testSignals, "migration": testMigration,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -234,13 +234,28 @@ func testCrontab(t *testing.T, programs string) {
 }
 
 func testTLS(t *testing.T, programs string) {
-	need.Program(t, "openssl")
-	dir := t.TempDir()
-	issue := strings.ReplaceAll(recipe(t, "docs/security.md", "umask 077"), "IP:10.0.0.1", "IP:127.0.0.1")
-	bash := exec.CommandContext(t.Context(), "bash", "-ec", issue)
-	bash.Dir = dir
-	ok(t, bash.Run())
+	dir, ca := t.TempDir(), testca.New(t, "ours")
+	ca.IssueTo(dir+"/n1.pem", dir+"/n1.key", "n1", []string{"127.0.0.1"}, nil)
+	ca.IssueTo(dir+"/backup.pem", dir+"/backup.key", "backup", nil, nil)
+	ok(t, os.Symlink(ca.File, dir+"/ca.pem"))
 	m := newMachine(t, programs, "backup", nil, "--tls-cert", dir+"/n1.pem", "--tls-key", dir+"/n1.key", "--tls-client-ca", dir+"/ca.pem")
 	call := strings.ReplaceAll(recipe(t, "docs/security.md", "stile lock"), "lock1.example", m.node.Addr)
 	m.want(t, "cp "+dir+"/* . && echo 'echo backup >>ran' >backup && chmod +x backup && "+call, 0, []string{"backup"})
+}
+
+// testOwnCA makes a URL with the manual's commands for a secret and for a CA.
+func testOwnCA(t *testing.T, programs string) {
+	need.Program(t, "openssl")
+	page, err := os.ReadFile(filepath.Join(root, "docs/security.md"))
+	ok(t, err)
+	quoted := func(phrase string) string { return only(t, strings.Split(string(page), "`"), phrase) }
+	dir, ca := t.TempDir(), testca.New(t, "ours")
+	cert, key := ca.Issue("n1", []string{"127.0.0.1"}, nil)
+	secret, err := exec.CommandContext(t.Context(), "sh", "-c", quoted("/dev/urandom")).Output()
+	ok(t, err)
+	ok(t, os.WriteFile(dir+"/clients", secret, 0o600))
+	m := newMachine(t, programs, "backup", []string{"backup"}, "--tls-cert", cert, "--tls-key", key, "--secret-file", dir+"/clients")
+	ok(t, os.Symlink(ca.File, m.dir+"/ca.pem"))
+	url := "stiles://" + strings.TrimSpace(string(secret)) + "@" + m.node.Addr + "?ca=$(" + quoted("base64url") + ")"
+	m.want(t, "export STILE_URL="+url+" && stile lock backup -- backup", 0, []string{"backup"})
 }
