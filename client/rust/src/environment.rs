@@ -1,19 +1,24 @@
 //! The settings in the variables that the `stile` command reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs::File;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::builder::parse_addresses;
+use crate::driver::reloaded::Reloaded;
 use crate::driver::secret;
-use crate::{Error, Result, misspelt};
+use crate::machine::url::{self, Url};
+use crate::{Error, Result, misspelt, url_file};
 
+const URLS: [&str; 2] = ["STILE_URL", "STILE_URL_FILE"];
 const TLS_FILES: [&str; 3] = ["STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"];
 
 /// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Environment(BTreeMap<String, OsString>);
 
 pub(crate) fn invalid(name: &str, problem: impl Display) -> Error {
@@ -61,20 +66,67 @@ impl Environment {
         Ok(Some(path))
     }
 
-    pub fn addresses(&self) -> Result<&str> {
+    pub fn refuse_secret(&self) -> Result<()> {
         if self.0.contains_key("STILE_SECRET") {
             let advice = "put the secret in a file, and name that in STILE_SECRET_FILE";
             return Err(invalid("STILE_SECRET", format!("there is no such setting: {advice}")));
         }
+        Ok(())
+    }
+
+    /// Returns the URL that a variable gives (SPEC.md 13.36).
+    pub fn url(&self) -> Result<Option<Arc<Reloaded<Url>>>> {
+        let Some(name) = self.variable_with_url()? else { return Ok(None) };
+        let url = if name == "STILE_URL_FILE" {
+            url_file::open(self.0[name].clone().into())
+        } else {
+            let text = self.text(name)?.unwrap_or_default();
+            Url::parse(text).map(|url| Reloaded::new(Arc::new(url), None))
+        };
+        let url = url.map_err(|error| invalid(name, error))?;
+        // A client that knows no URLs would use only STILE_ADDRS.
+        if name != "STILE_ADDRS"
+            && let Some(list) = self.text("STILE_ADDRS")?
+        {
+            let listed = parse_addresses(list).map_err(|error| invalid("STILE_ADDRS", error))?;
+            if BTreeSet::from_iter(&listed) != BTreeSet::from_iter(&url.current().addresses) {
+                let advice = "make them equal, or unset STILE_ADDRS";
+                return Err(invalid(name, format!("STILE_ADDRS has other addresses: {advice}")));
+            }
+        }
+        Ok(Some(url))
+    }
+
+    fn variable_with_url(&self) -> Result<Option<&'static str>> {
+        let has_value = |name: &&str| self.0.get(*name).is_some_and(|value| !is_blank(value));
+        let mut names: Vec<_> = URLS.into_iter().filter(has_value).collect();
+        if self.text("STILE_ADDRS")?.is_some_and(url::is_url) {
+            names.push("STILE_ADDRS");
+        }
+        if names.len() > 1 {
+            return Err(invalid(&names.join(" and "), "each gives a URL: set only one of them"));
+        }
+        Ok(names.pop())
+    }
+
+    /// Returns the addresses if no variable gives a URL.
+    pub fn addresses(&self) -> Result<&str> {
         if let Some(addresses) = self.text("STILE_ADDRS")? {
+            parse_addresses(addresses).map_err(|error| invalid("STILE_ADDRS", error))?;
             return Ok(addresses);
         }
         // A node at the default address may grant a key that the cluster has given to another machine.
-        let problem = "there is no such setting, and STILE_ADDRS is not set: set STILE_ADDRS";
-        match self.0.keys().find(|name| misspelt::is_meant_as_addresses(name)) {
-            Some(name) => Err(invalid(&name.escape_debug().to_string(), problem)),
-            None => Ok("127.0.0.1"),
+        for name in self.0.keys() {
+            if URLS.contains(&name.as_str()) {
+                self.get(name)?;
+            }
+            if let Some(meant) = misspelt::meant_as_addresses(name) {
+                let problem =
+                    format!("there is no such setting, and {meant} is not set: set {meant}");
+                return Err(invalid(&name.escape_debug().to_string(), problem));
+            }
         }
+        Ok("127.0.0.1")
     }
 
     /// The warning never shows the value, which may be a secret.
@@ -91,7 +143,10 @@ impl Environment {
         let Some(text) = self.text("STILE_RETRY_FOR")? else { return Ok(None) };
         parse_duration(text).map(Some).ok_or_else(|| {
             let advice = "give a number with a unit, like 500ms, 10s, 1m30s or 1h";
-            invalid("STILE_RETRY_FOR", format!("{text:?} is not a duration: {advice}"))
+            invalid(
+                "STILE_RETRY_FOR",
+                format!("{:?} is not a duration: {advice}", url::shown(text)),
+            )
         })
     }
 
@@ -110,89 +165,9 @@ impl Environment {
         Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))
     }
 
-    /// Returns a reader of the TLS files, unless there are none or one is a pipe, which can be read
-    /// only once.
     #[cfg(feature = "tls")]
-    pub fn tls_reader(self, asking: &'static str) -> Option<crate::driver::tls::Reader> {
-        let paths = TLS_FILES.iter().filter_map(|name| self.0.get(*name));
-        let paths: Vec<_> = paths.map(PathBuf::from).collect();
-        let can_reload = !paths.is_empty() && paths.iter().all(|path| path.is_file());
-        can_reload.then(|| Box::new(move || self.tls_config(asking)) as _)
-    }
-
-    /// Returns the text of a PEM file, without byte order marks.
-    #[cfg(feature = "tls")]
-    fn pem(&self, name: &str) -> Result<Option<String>> {
-        use std::io::Read;
-
-        const MAX_FILE: usize = 4 << 20;
-        let Some(path) = self.file(name)? else { return Ok(None) };
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes))
-            .map_err(|error| invalid(name, format!("cannot read the file: {error}")))?;
-        if bytes.len() > MAX_FILE {
-            return Err(invalid(name, "the file has more than 4 MiB: give the right file"));
-        }
-        Ok(Some(String::from_utf8_lossy(&bytes).replace('\u{feff}', "")))
-    }
-
-    /// Makes the configuration that the variable `asking` asks for.
-    #[cfg(feature = "tls")]
-    pub fn tls_config(&self, asking: &str) -> Result<tokio_rustls::rustls::ClientConfig> {
-        use tokio_rustls::rustls::crypto::CryptoProvider;
-        use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-        use tokio_rustls::rustls::{ClientConfig, Error::InvalidCertificate, RootCertStore};
-
-        use crate::driver::tls::VERSION_3;
-
-        let certificates = |name| {
-            let Some(text) = self.pem(name)? else { return Ok(None) };
-            let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-            let all = all.ok().filter(|all| !all.is_empty());
-            all.map(Some).ok_or_else(|| {
-                invalid(name, "expected a PEM file with BEGIN CERTIFICATE, in UTF-8")
-            })
-        };
-        let provider = CryptoProvider::get_default().ok_or_else(|| {
-            let call = "rustls::crypto::aws_lc_rs::default_provider().install_default()";
-            invalid(
-                asking,
-                format!("TLS needs a crypto provider: call {call} at the start of main"),
-            )
-        })?;
-        let mut roots = RootCertStore::empty();
-        let given = certificates("STILE_TLS_CA")?;
-        roots.add_parsable_certificates(
-            given.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
-        );
-        if roots.is_empty() {
-            return Err(invalid(asking, "found no authority: give a valid one in STILE_TLS_CA"));
-        }
-        let config = ClientConfig::builder_with_provider(provider.clone())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| invalid(asking, error))?
-            .with_root_certificates(roots);
-        match (certificates("STILE_TLS_CERT")?, self.pem("STILE_TLS_KEY")?) {
-            (None, None) => Ok(config.with_no_client_auth()),
-            (Some(chain), Some(key)) => {
-                let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| {
-                    invalid("STILE_TLS_KEY", "expected a PEM file with an unencrypted private key")
-                })?;
-                config.with_client_auth_cert(chain, key).map_err(|error| match error {
-                    InvalidCertificate(_) => {
-                        invalid("STILE_TLS_CERT", format!("{VERSION_3}: {error}"))
-                    }
-                    _ => invalid(
-                        "STILE_TLS_KEY",
-                        format!("expected the key of STILE_TLS_CERT: {error}"),
-                    ),
-                })
-            }
-            _ => Err(Error::invalid(
-                "STILE_TLS_CERT and STILE_TLS_KEY go together: set both, or neither",
-            )),
-        }
+    pub fn tls_files(&self) -> Vec<PathBuf> {
+        TLS_FILES.iter().filter_map(|name| self.0.get(*name)).map(PathBuf::from).collect()
     }
 }
 

@@ -4,6 +4,8 @@
 // - `client.rs`: the client, and its closing (SPEC.md 13.31)
 // - `builder.rs`: its options, and its start (13.1)
 // - `environment.rs`, `misspelt.rs`: the options in environment variables (13.26)
+// - `url_file.rs`: the file with a URL (13.36)
+// - `tls_settings.rs`: the TLS configuration that variables and a URL ask for
 // - `blocking.rs`: the client for programs without async code
 // - `key.rs`: keys (2.6, 13.19)
 // - `acquire.rs`: the request for a lock (13.6)
@@ -46,6 +48,9 @@ mod release;
 mod resume;
 mod scoped;
 mod sign_of_life;
+#[cfg(feature = "tls")]
+mod tls_settings;
+mod url_file;
 
 #[cfg(feature = "blocking")]
 pub mod blocking;

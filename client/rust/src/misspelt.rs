@@ -1,6 +1,6 @@
 //! Environment variables that look like a misspelt setting (SPEC.md 13.26).
 
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 11] = [
     "STILE_ADDRS",
     "STILE_SECRET_FILE",
     "STILE_TLS",
@@ -10,6 +10,8 @@ const KNOWN: [&str; 9] = [
     "STILE_NAME",
     "STILE_RETRY_FOR",
     "STILE_PLAINTEXT",
+    "STILE_URL",
+    "STILE_URL_FILE",
 ];
 const MAX_LENGTH: usize = 64;
 const MAX_DISTANCE: usize = 2;
@@ -21,15 +23,26 @@ pub(crate) fn meant_by(name: &str) -> Option<&'static str> {
         return None;
     }
     let name = name.to_ascii_uppercase();
-    let nearest = KNOWN.into_iter().min_by_key(|known| distance(&name, known))?;
+    // STILE_ULR is as near to STILE_TLS as to STILE_URL, and must not lead to the local node.
+    let rank = |known: &&str| (distance(&name, known), sorted(&name) != sorted(known));
+    let nearest = KNOWN.into_iter().min_by_key(rank)?;
     // The server has further variables that begin with `STILE_TLS`.
     let has_suffix = KNOWN.iter().any(|&known| known != "STILE_TLS" && name.starts_with(known));
     (has_suffix || distance(&name, nearest) <= MAX_DISTANCE).then_some(nearest)
 }
 
-/// Whether `name` is an error while `STILE_ADDRS` is not set.
-pub(crate) fn is_meant_as_addresses(name: &str) -> bool {
-    name.to_ascii_uppercase().starts_with("STILE_ADDR") || meant_by(name) == Some("STILE_ADDRS")
+/// Returns the variable with addresses or a URL that `name` seems to stand for.
+pub(crate) fn meant_as_addresses(name: &str) -> Option<&'static str> {
+    if name.to_ascii_uppercase().starts_with("STILE_ADDR") {
+        return Some("STILE_ADDRS");
+    }
+    meant_by(name).filter(|meant| ["STILE_ADDRS", "STILE_URL", "STILE_URL_FILE"].contains(meant))
+}
+
+fn sorted(name: &str) -> Vec<u8> {
+    let mut letters = Vec::from(name);
+    letters.sort_unstable();
+    letters
 }
 
 /// Counts the characters to insert, delete or replace. `known` is ASCII.

@@ -8,6 +8,7 @@
 //! - `socket.rs`: one open connection
 //! - `transport.rs`: the lookup, TCP and TLS (SPEC.md 13.2)
 //! - `secret.rs`: the sources of the secret
+//! - `reloaded.rs`: a URL or a TLS configuration that is read again for each connection
 //! - `plaintext.rs`: no secret in clear text beyond loopback (13.35)
 //! - `log.rs`: the log and the hook (13.34)
 //! - `queue.rs`: the queue that each of these two has (13.34)
@@ -25,6 +26,7 @@ pub mod log;
 mod overrun;
 pub mod plaintext;
 pub mod queue;
+pub mod reloaded;
 pub mod secret;
 pub mod shared;
 mod socket;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::error::{Error, Result};
-use crate::machine::wire;
+use crate::machine::{url, wire};
 
 const MAX_FILE: usize = 64 * 1024;
 
@@ -29,8 +29,9 @@ impl Secret {
     pub fn load(self) -> io::Result<Vec<u8>> {
         let secret = match self {
             Self::Fixed(secret) => secret.into(),
-            Self::File(path) => read(&path)
-                .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?,
+            Self::File(path) => read(&path).map_err(|error| {
+                io::Error::other(format!("{}: {error}", url::shown(&path.to_string_lossy())))
+            })?,
             Self::Loaded(load) => load()?.into(),
         };
         Self::validate(&secret).map_err(io::Error::other)?;

@@ -13,16 +13,18 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::timeout;
+#[cfg(feature = "tls")]
+use tokio_rustls::{TlsConnector, rustls::ClientConfig};
 
 use super::plaintext::PlaintextRule;
 use super::queue::{Spawn, describe_panic, spawn_thread};
+use super::reloaded::Reloaded;
 use super::secret::Secret;
-#[cfg(feature = "tls")]
-use super::tls::Tls;
 use crate::machine::Plan;
 use crate::machine::address::Address;
+use crate::machine::url::Url;
 
-/// The limit for a lookup, and for loading the secret or the TLS files.
+/// The limit for a lookup, and for loading the secret, the URL or the TLS files.
 const PREPARE_FOR: Duration = Duration::from_secs(30);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
@@ -111,12 +113,13 @@ async fn detached<T: Send + 'static>(
 
 #[derive(Clone, Default)]
 pub(crate) struct Tcp {
+    /// It replaces the secret of the URL.
     pub secret: Option<Secret>,
+    pub url: Option<Arc<Reloaded<Url>>>,
     /// Is `None` if the secret may cross a network in clear text.
     pub rule: Option<Arc<PlaintextRule>>,
     #[cfg(feature = "tls")]
-    pub tls: Option<Arc<Tls>>,
-    #[cfg(feature = "tls")]
+    pub tls: Option<Arc<Reloaded<ClientConfig>>>,
     reloads: Arc<Jobs<()>>,
     secrets: Arc<Jobs<Vec<u8>>>,
     lookups: Arc<Jobs<Vec<SocketAddr>>>,
@@ -127,6 +130,7 @@ impl Tcp {
     pub fn for_client(&self) -> Self {
         Self {
             secret: self.secret.clone(),
+            url: self.url.clone(),
             rule: self.rule.clone(),
             #[cfg(feature = "tls")]
             tls: self.tls.clone(),
@@ -134,26 +138,33 @@ impl Tcp {
         }
     }
 
+    /// Returns the source of the secret for a new connection.
+    pub fn current_secret(&self) -> Option<Secret> {
+        let of_url = || self.url.as_ref()?.current().secret.clone().map(Secret::Fixed);
+        self.secret.clone().or_else(of_url)
+    }
+
     /// While a file is invalid, as in the middle of its renewal, dials go on with the old content.
-    #[cfg(feature = "tls")]
-    async fn reload_tls(&self) {
-        let Some(tls) = self.tls.as_ref().filter(|tls| tls.reloads()) else { return };
-        let shared = Arc::clone(tls);
+    async fn reload<T: Send + Sync + 'static>(&self, job: &str, files: Option<&Arc<Reloaded<T>>>) {
+        let Some(files) = files.filter(|files| files.reloads()) else { return };
+        let shared = Arc::clone(files);
         let reload = move || shared.reload().map_err(io::Error::other);
-        let reloaded = self.reloads.run("read the TLS files again", reload).await;
+        let reloaded = self.reloads.run(job, reload).await;
         if let Err(error) = reloaded {
-            tls.warn(error.to_string());
+            files.warn(error.to_string());
         }
     }
 
     async fn plan(self, address: Address, listed: bool) -> io::Result<Plan> {
         let Address { host, port } = address.clone();
+        // The URL comes first, because the TLS configuration takes its CAs.
+        self.reload("read STILE_URL_FILE again", self.url.as_ref()).await;
         #[cfg(feature = "tls")]
-        self.reload_tls().await;
+        self.reload("read the TLS files again", self.tls.as_ref()).await;
         #[cfg(feature = "tls")]
         let listed = listed || self.tls.is_some();
         // Without TLS, a redirect could lead the secret to anybody (SPEC.md 13.9).
-        let secret = match self.secret.filter(|_| listed) {
+        let secret = match self.current_secret().filter(|_| listed) {
             Some(secret) => Some(self.secrets.run("load the secret", || secret.load()).await?),
             None => None,
         };
@@ -185,7 +196,7 @@ impl Tcp {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
             let name = address.host.try_into().map_err(io::Error::other)?;
-            let tls = tls.connector();
+            let tls = TlsConnector::from(tls.current());
             let handshake = on_other_thread(async move { tls.connect(name, stream).await });
             return Ok(Box::new(handshake.await.map_err(|error| super::tls::explain(&error))?));
         }

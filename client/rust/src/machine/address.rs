@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::wire;
 
+pub(crate) const DEFAULT_PORT: u16 = 5625;
 const MAX_LEN: usize = 261;
 
 /// A host and a port. All spellings of one IP address are equal.

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 use rustls::{ClientConfig, RootCertStore, crypto::ring};
 use tokio::net::TcpStream;
 
-use crate::driver::tls::Tls;
+use crate::driver::reloaded::Reloaded;
 use crate::driver::transport::Tcp;
 use crate::machine::address::Address;
 use crate::testing::TestServer;
@@ -35,7 +35,7 @@ fn start(dir: &Path) -> (TestServer, Tcp) {
         .with_root_certificates(roots)
         .with_no_client_auth();
     let mut tcp = Tcp::default();
-    tcp.tls = Some(Tls::new(Arc::new(config), None));
+    tcp.tls = Some(Reloaded::new(Arc::new(config), None));
     (server, tcp)
 }
 

@@ -1,5 +1,5 @@
-//! All but the layers, the vectors, the lifelines and the final dot run the whole client without
-//! sockets. They use Tokio's paused clock, unless they need a second thread.
+//! All but the layers, the vectors, the URLs, the lifelines and the final dot run the whole client
+//! without sockets. They use Tokio's paused clock, unless they need a second thread.
 
 mod astray;
 mod batches;
@@ -35,6 +35,7 @@ mod skipping;
 mod stuck;
 mod table;
 mod threads;
+mod url;
 mod values;
 mod vectors;
 mod warnings;

@@ -21,7 +21,7 @@ fn list(path: &str) -> Vec<Value> {
     vectors
 }
 
-fn unhex(hex: &Value) -> Vec<u8> {
+pub(super) fn unhex(hex: &Value) -> Vec<u8> {
     let hex = hex.as_str().unwrap();
     (0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap()).collect()
 }

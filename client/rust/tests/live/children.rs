@@ -42,7 +42,7 @@ fn program() -> Result<()> {
     }
 }
 
-fn program_for(node: &Node, variables: &str) -> Command {
+pub fn program_for(node: &Node, variables: &str) -> Command {
     let mut command = node.dir.command(env::current_exe().unwrap(), "--ignored children::program");
     command.env_clear().env("STILE_ADDRS", &node.address).env("STILE_RETRY_FOR", "1m");
     command.envs([("KEY", "door"), ("FORM", "run"), ("STILE_OF_THE_APPLICATION", "1")]);
@@ -88,7 +88,7 @@ fn exit_straight_after_a_block_leaves_the_key_free() {
 }
 
 #[track_caller]
-fn fails(command: &mut Command, expected: &str) {
+pub fn fails(command: &mut Command, expected: &str) {
     let output = command.output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(!output.status.success() && text.contains(expected), "{text}");

@@ -12,6 +12,7 @@ use stile_lock::{Builder, Result};
 
 use crate::children::{SECURE, secure_node};
 use crate::support::{HOUR, Node, PATIENCE, run};
+use crate::url::{CLIENT_CERTIFICATE, url};
 
 /// Completes when a node has accepted the lifeline, or has seen a proxy.
 static DECIDED: Once = Once::new();
@@ -143,7 +144,9 @@ fn assert_stay_held(node: &Node, keys: &[&str]) {
 
 #[test]
 fn death_frees_the_key() {
-    for (node, variables) in [(Node::start(), ""), (secure_node(), SECURE)] {
+    let secure = secure_node();
+    let by_url = format!("STILE_URL={} {CLIENT_CERTIFICATE}", url(&secure, "open-sesame", &["ca"]));
+    for (node, variables) in [(Node::start(), ""), (secure, &by_url)] {
         let open = [("blocking", "KILL"), ("async", "TERM"), ("fork", "KILL")];
         let closed = [("close", "TERM"), ("runtime-ends", "KILL")];
         for (key, signal) in open.into_iter().chain(closed) {

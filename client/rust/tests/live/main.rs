@@ -17,3 +17,4 @@ mod security;
 mod support;
 mod telemetry;
 mod testing;
+mod url;
