@@ -137,7 +137,7 @@
           <forkedProcessTimeoutInSeconds>600</forkedProcessTimeoutInSeconds>
           <useModulePath>false</useModulePath>
           <!-- The shell of a user may have the variables of a real installation. stile-spring sets STILE_NAME itself. -->
-          <excludedEnvironmentVariables>STILE_ADDRS,STILE_SECRET_FILE,STILE_TLS,STILE_TLS_CA,STILE_TLS_CERT,STILE_TLS_KEY,STILE_RETRY_FOR</excludedEnvironmentVariables>
+          <excludedEnvironmentVariables>STILE_URL,STILE_URL_FILE,STILE_ADDRS,STILE_SECRET_FILE,STILE_TLS,STILE_TLS_CA,STILE_TLS_CERT,STILE_TLS_KEY,STILE_RETRY_FOR</excludedEnvironmentVariables>
           <environmentVariables>
             <STILED>${stiled}</STILED>
           </environmentVariables>

@@ -6,18 +6,23 @@ import java.math.BigDecimal;
 import java.math.RoundingMode;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
 
 /** Reads the variables of the command {@code stile}. No error quotes a secret. */
 final class Environment {
   private static final Pattern DURATION_PART =
       Pattern.compile("(\\d+\\.?\\d*|\\.\\d+)(ns|[u\u00b5\u03bc]s|ms|s|m|h)");
+  private static final List<String> URL_VARIABLES = List.of("STILE_URL", "STILE_URL_FILE");
 
   private final Map<String, String> variables;
 
@@ -25,14 +30,14 @@ final class Environment {
     this.variables = variables;
   }
 
-  static StileBuilder read(Map<String, String> variables) {
-    return new Environment(variables).builder();
+  /** The addresses are null unless the program gives them. */
+  static StileBuilder read(Map<String, String> variables, @Nullable String addresses) {
+    return new Environment(variables).builder(addresses);
   }
 
-  private StileBuilder builder() {
+  private StileBuilder builder(@Nullable String addresses) {
     refuse("STILE_SECRET", "put the secret into a file, and set STILE_SECRET_FILE to its path");
-    String addresses = addresses();
-    StileBuilder builder = named("STILE_ADDRS", () -> new StileBuilder(addresses));
+    var builder = new StileBuilder(addresses == null ? servers() : servers(addresses));
     builder.warnAtConnect(Misspellings.warnings(variables.keySet()));
     ifSet("STILE_NAME", builder::name);
     ifSet("STILE_RETRY_FOR", text -> builder.retryFor(duration(text)));
@@ -60,19 +65,61 @@ final class Environment {
     return builder;
   }
 
+  private Servers servers(String addresses) {
+    Servers given = Servers.parse(addresses);
+    String name = Url.isUrl(addresses) ? null : variableWithUrl();
+    return name == null ? given : url(name).at(given.addresses());
+  }
+
+  private Servers servers() {
+    String name = variableWithUrl();
+    String list = variables.get("STILE_ADDRS");
+    if (list == null || Url.isUrl(list)) {
+      return name == null ? localNode() : url(name);
+    }
+    checkNotBlank("STILE_ADDRS", list);
+    Servers listed = named("STILE_ADDRS", () -> Servers.parse(list));
+    if (name == null) {
+      return listed;
+    }
+    Servers url = url(name);
+    // A client that knows no URLs would use only STILE_ADDRS: SPEC.md 13.36.
+    if (!Set.copyOf(listed.addresses()).equals(Set.copyOf(url.addresses()))) {
+      throw new IllegalArgumentException(
+          name
+              + " and STILE_ADDRS have different addresses: make them equal, or unset STILE_ADDRS");
+    }
+    return url;
+  }
+
+  private @Nullable String variableWithUrl() {
+    var names = new ArrayList<>(URL_VARIABLES);
+    names.removeIf(name -> variables.getOrDefault(name, "").isBlank());
+    if (Url.isUrl(variables.getOrDefault("STILE_ADDRS", ""))) {
+      names.add("STILE_ADDRS");
+    }
+    if (names.size() > 1) {
+      throw new IllegalArgumentException(
+          String.join(" and ", names) + " each give a URL: set only one of them");
+    }
+    return names.isEmpty() ? null : names.getFirst();
+  }
+
+  private Servers url(String name) {
+    String value = variables.get(name);
+    boolean isFile = name.equals("STILE_URL_FILE");
+    return named(name, () -> isFile ? Servers.ofUrlFile(readable(value)) : Servers.ofUrl(value));
+  }
+
   /** The client must not lock at the local node by mistake: SPEC.md 13.26. */
-  private String addresses() {
-    String addresses = variables.get("STILE_ADDRS");
-    if (addresses != null) {
-      checkNotBlank("STILE_ADDRS", addresses);
-      return addresses;
-    }
+  private Servers localNode() {
     for (String name : new TreeSet<>(variables.keySet())) {
-      if (Misspellings.meansAddresses(name)) {
-        refuse(name, "rename it to STILE_ADDRS");
+      if (URL_VARIABLES.contains(name)) {
+        checkNotBlank(name, variables.get(name));
       }
+      Misspellings.meaningAddresses(name).ifPresent(meant -> refuse(name, "rename it to " + meant));
     }
-    return "127.0.0.1";
+    return Servers.parse("127.0.0.1");
   }
 
   private void refuse(String name, String advice) {
@@ -124,7 +171,8 @@ final class Environment {
     return switch (text.toLowerCase(Locale.ROOT)) {
       case "true", "1", "yes", "on" -> true;
       case "false", "0", "no", "off" -> false;
-      default -> throw new IllegalArgumentException("\"" + text + "\": write true or false");
+      default ->
+          throw new IllegalArgumentException("\"" + Url.shown(text) + "\": write true or false");
     };
   }
 
@@ -139,7 +187,9 @@ final class Environment {
     do {
       if (!part.region(at, text.length()).lookingAt()) {
         throw new IllegalArgumentException(
-            "\"" + text + "\" is not a duration: give a number with a unit, like 500ms or 1m30s");
+            "\""
+                + Url.shown(text)
+                + "\" is not a duration: give a number with a unit, like 500ms or 1m30s");
       }
       nanos = nanos.add(new BigDecimal(part.group(1)).multiply(nanosOf(part.group(2))));
       at = part.end();

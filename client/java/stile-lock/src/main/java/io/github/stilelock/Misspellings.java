@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import java.util.Arrays;
 import java.util.Collection;
 import java.util.Comparator;
 import java.util.List;
@@ -21,7 +22,9 @@ final class Misspellings {
           "STILE_TLS_KEY",
           "STILE_NAME",
           "STILE_RETRY_FOR",
-          "STILE_PLAINTEXT");
+          "STILE_PLAINTEXT",
+          "STILE_URL",
+          "STILE_URL_FILE");
 
   private Misspellings() {}
 
@@ -37,11 +40,13 @@ final class Misspellings {
         .formatted(name, meant);
   }
 
-  /** Returns whether a name seems to stand for {@code STILE_ADDRS}. */
-  static boolean meansAddresses(String name) {
+  /** Returns the variable with addresses or a URL that a name seems to stand for. */
+  static Optional<String> meaningAddresses(String name) {
     boolean beginsAlike =
         name.startsWith("STILE_") && name.toUpperCase(Locale.ROOT).startsWith("STILE_ADDR");
-    return beginsAlike || meaning(name).equals(Optional.of("STILE_ADDRS"));
+    return beginsAlike
+        ? Optional.of("STILE_ADDRS")
+        : meaning(name).filter(meant -> meant.matches("STILE_(ADDRS|URL|URL_FILE)"));
   }
 
   /** Returns the variable that a name seems to mean, if it is misspelt. */
@@ -54,9 +59,15 @@ final class Misspellings {
     if (KNOWN.stream().noneMatch(known -> resembles(upper, known))) {
       return Optional.empty();
     }
+    // STILE_ULR is as near to STILE_TLS as to STILE_URL, and must not lead to the local node.
+    Comparator<String> nearest = Comparator.comparingInt(known -> distance(upper, known));
     return KNOWN.stream()
-        .sorted(Comparator.comparingInt(known -> distance(upper, known)))
+        .sorted(nearest.thenComparing(known -> !hasSameLetters(upper, known)))
         .findFirst();
+  }
+
+  private static boolean hasSameLetters(String name, String known) {
+    return Arrays.equals(name.chars().sorted().toArray(), known.chars().sorted().toArray());
   }
 
   private static boolean resembles(String name, String known) {

@@ -49,17 +49,21 @@ final class Pem {
   private Pem() {}
 
   static TrustManager[] authorities(Path file) {
+    return trusting(certificates(file));
+  }
+
+  static TrustManager[] trusting(List<Certificate> authorities) {
     try {
       KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
       store.load(null, null);
-      for (Certificate authority : certificates(file)) {
+      for (Certificate authority : authorities) {
         store.setCertificateEntry("authority-" + store.size(), authority);
       }
       var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
       trust.init(store);
       return trust.getTrustManagers();
     } catch (IOException | GeneralSecurityException e) {
-      throw new IllegalArgumentException("cannot use the authorities in " + file + ": " + e, e);
+      throw new IllegalArgumentException("cannot use the authorities: " + e, e);
     }
   }
 
@@ -82,7 +86,7 @@ final class Pem {
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw new IllegalArgumentException(
           "%s is not the key of the first certificate in %s: give a pair of RSA, EC or Ed25519"
-              .formatted(keyFile, certificateFile),
+              .formatted(Url.shown(keyFile), Url.shown(certificateFile)),
           e);
     }
   }
@@ -122,7 +126,8 @@ final class Pem {
     try (var input = Files.newInputStream(file)) {
       text = new String(input.readNBytes(MAX_SIZE + 1), ISO_8859_1);
     } catch (IOException e) {
-      throw new IllegalArgumentException("cannot read " + file + ": " + e, e);
+      IOException cause = Url.withoutUrl(e, file);
+      throw new IllegalArgumentException("cannot read " + Url.shown(file) + ": " + cause, cause);
     }
     if (text.length() > MAX_SIZE) {
       throw invalid(file, "has more than 4 MiB: give the right file");
@@ -134,7 +139,7 @@ final class Pem {
   }
 
   private static IllegalArgumentException invalid(Path file, String problem) {
-    return new IllegalArgumentException(file + " " + problem);
+    return new IllegalArgumentException(Url.shown(file) + " " + problem);
   }
 
   /**

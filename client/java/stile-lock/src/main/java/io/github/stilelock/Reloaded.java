@@ -28,6 +28,11 @@ final class Reloaded<T> implements Function<Log, T> {
     this.value = reader.get();
   }
 
+  /** Returns what was last read. */
+  T latest() {
+    return value;
+  }
+
   @Override
   public T apply(Log log) {
     try {

@@ -20,11 +20,13 @@ final class SecretFile {
     try (var input = Files.newInputStream(file)) {
       return parse(new String(input.readNBytes(MAX_SIZE + 1), ISO_8859_1));
     } catch (IOException e) {
-      throw new UncheckedIOException("cannot read the secret file " + file + ": " + e, e);
+      IOException cause = Url.withoutUrl(e, file);
+      throw new UncheckedIOException(
+          "cannot read the secret file " + Url.shown(file) + ": " + cause, cause);
     } catch (IllegalArgumentException e) {
       throw new IllegalArgumentException(
           "invalid secret file %s: %s; it must have one or two lines of 1 to 255 bytes, in UTF-8"
-              .formatted(file, e.getMessage()));
+              .formatted(Url.shown(file), e.getMessage()));
     }
   }
 

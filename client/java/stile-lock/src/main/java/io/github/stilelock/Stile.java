@@ -84,8 +84,9 @@ public final class Stile implements AutoCloseable {
    * Servers that are down are no error: the client keeps dialling them in the background.
    *
    * @param addresses {@code host:port} of each server, separated by commas; a host without a port
-   *     means 5625
-   * @throws IllegalArgumentException if an address is malformed
+   *     means 5625. Or a URL like {@code stiles://SECRET@lock1,lock2?ca=CA}, which also gives TLS
+   *     and the secret (SPEC.md 13.36)
+   * @throws IllegalArgumentException if an address or the URL is malformed
    */
   public static Stile connect(String addresses) {
     return builder(addresses).connect();
@@ -93,7 +94,7 @@ public final class Stile implements AutoCloseable {
 
   /** Returns a builder for a client with a secret, TLS or other settings. See {@link #connect}. */
   public static StileBuilder builder(String addresses) {
-    return new StileBuilder(addresses);
+    return new StileBuilder(Servers.parse(addresses));
   }
 
   /**
@@ -101,9 +102,13 @@ public final class Stile implements AutoCloseable {
    * What you then set on the builder wins.
    *
    * <ul>
-   *   <li>{@code STILE_ADDRS}: the servers; 127.0.0.1:5625 if it is unset
+   *   <li>{@code STILE_URL}: a URL with the servers, the secret and the CA. The other variables
+   *       replace its secret and its CA
+   *   <li>{@code STILE_URL_FILE}: a file with that URL
+   *   <li>{@code STILE_ADDRS}: the servers, which must be those of the URL if there is one;
+   *       127.0.0.1:5625 without either
    *   <li>{@code STILE_SECRET_FILE}: the file with the secret
-   *   <li>{@code STILE_TLS}: {@code true} for TLS with the JVM's authorities
+   *   <li>{@code STILE_TLS}: {@code true} for TLS with the authorities of the URL or the JVM
    *   <li>{@code STILE_TLS_CA}, {@code STILE_TLS_CERT}, {@code STILE_TLS_KEY}: PEM files, which
    *       imply TLS
    *   <li>{@code STILE_PLAINTEXT}: {@code true} for {@link StileBuilder#plaintext}
@@ -116,8 +121,8 @@ public final class Stile implements AutoCloseable {
    * warning when the client connects (SPEC.md 13.26).
    *
    * @throws IllegalArgumentException if a variable is blank or invalid, or its file is; also for
-   *     {@code STILE_SECRET}, and for a misspelling of {@code STILE_ADDRS} if that is unset. Other
-   *     variables are ignored.
+   *     {@code STILE_SECRET}, and for a misspelling of one of the first three if nothing gives the
+   *     servers. Other variables are ignored.
    */
   public static StileBuilder fromEnv() {
     return fromEnv(System.getenv());
@@ -125,7 +130,16 @@ public final class Stile implements AutoCloseable {
 
   /** Like {@link #fromEnv()}, with these variables. */
   public static StileBuilder fromEnv(Map<String, String> variables) {
-    return Environment.read(variables);
+    return Environment.read(variables, null);
+  }
+
+  /**
+   * Like {@link #fromEnv(Map)}, with addresses or a URL that replace those of the variables. For
+   * plain addresses, a URL in a variable still gives TLS. It gives its secret only if it has all of
+   * these addresses.
+   */
+  public static StileBuilder fromEnv(Map<String, String> variables, String addresses) {
+    return Environment.read(variables, requireNonNull(addresses, "addresses"));
   }
 
   /**

@@ -5,15 +5,14 @@ import static java.util.Objects.requireNonNull;
 import io.github.stilelock.internal.driver.Dialer;
 import io.github.stilelock.internal.driver.Log;
 import io.github.stilelock.internal.driver.Plaintext;
-import io.github.stilelock.internal.machine.Address;
 import io.github.stilelock.internal.machine.Settings;
 import io.github.stilelock.internal.machine.Wire;
 import java.io.UncheckedIOException;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.NoSuchAlgorithmException;
+import java.security.cert.Certificate;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -28,7 +27,7 @@ public final class StileBuilder {
   /** Null until a client of this process has the default name. */
   private static volatile @Nullable String usedDefaultName;
 
-  private final List<Address> addresses = new ArrayList<>();
+  final Servers servers;
   private @Nullable String name;
   private @Nullable Duration connectTimeout;
   private boolean onlyListed;
@@ -37,7 +36,8 @@ public final class StileBuilder {
   private long maxHoldMillis = Wire.NO_LIMIT;
   private long freeAfterExitMillis = Settings.OFF;
   private @Nullable Duration retryFor;
-  private @Nullable Function<Log, String> secret;
+  @Nullable Function<Log, String> secret;
+  private boolean hasDefaultTls;
   private @Nullable Supplier<SSLContext> tls;
   private @Nullable Function<Log, TrustManager[]> trust;
   private @Nullable Function<Log, KeyManager[]> identity;
@@ -45,16 +45,9 @@ public final class StileBuilder {
   private System.@Nullable Logger logger;
   private List<String> warnings = List.of();
 
-  StileBuilder(String addresses) {
-    for (String address : requireNonNull(addresses, "addresses").split(",")) {
-      if (!address.isBlank()) {
-        this.addresses.add(Address.parse(address.strip()));
-      }
-    }
-    if (this.addresses.isEmpty()) {
-      throw new IllegalArgumentException(
-          "no address: give one or more host:port, separated by commas");
-    }
+  StileBuilder(Servers servers) {
+    this.servers = servers;
+    this.secret = servers.secret();
   }
 
   /**
@@ -62,6 +55,10 @@ public final class StileBuilder {
    * default is {@code program@host:pid}, where the program is the jar or the main class.
    */
   public StileBuilder name(String name) {
+    if (Url.hasScheme(requireNonNull(name, "name"))) {
+      throw new IllegalArgumentException(
+          "invalid name: it is a URL, whose secret the servers would log; give the URL as addresses");
+    }
     this.name = Wire.name(name);
     return this;
   }
@@ -112,10 +109,19 @@ public final class StileBuilder {
     return this;
   }
 
-  /** Uses TLS with the JVM's default trust store and key store. */
+  /** Uses TLS with the CAs of the URL, or else with the JVM's default trust store and key store. */
   public StileBuilder tls() {
+    defaultContext(); // A broken default fails here, and not at each dial.
+    hasDefaultTls = true;
+    tls = null;
+    trust = null;
+    identity = null;
+    return this;
+  }
+
+  private static SSLContext defaultContext() {
     try {
-      return tls(SSLContext.getDefault());
+      return SSLContext.getDefault();
     } catch (NoSuchAlgorithmException e) {
       throw new IllegalStateException("cannot load the default SSLContext", e);
     }
@@ -143,8 +149,8 @@ public final class StileBuilder {
    * while they are invalid the previous certificate stays in force. The key is not encrypted, and
    * is in PKCS #8, PKCS #1 or SEC 1.
    *
-   * <p>The client trusts the authorities of {@link #tls(Path)}, or else those of the JVM. This call
-   * and the other forms of {@code tls} replace each other.
+   * <p>The client trusts the authorities of {@link #tls(Path)}, or else those of the URL or of the
+   * JVM. This call and the other forms of {@code tls} replace each other.
    *
    * @throws IllegalArgumentException if the files cannot be read now, or are no pair
    */
@@ -154,7 +160,21 @@ public final class StileBuilder {
     return this;
   }
 
-  /** Uses TLS with this context, which may have a client certificate. Host names are verified. */
+  /**
+   * Like {@link #tlsCertificate(Path, Path)}, with key managers that a thread-safe supplier gives
+   * for each new connection.
+   */
+  public StileBuilder tlsCertificate(Supplier<KeyManager[]> managers) {
+    requireNonNull(managers, "managers");
+    identity = _ -> managers.get();
+    tls = null;
+    return this;
+  }
+
+  /**
+   * Uses TLS with this context, which may have a client certificate. It replaces the CAs of a URL.
+   * Host names are verified.
+   */
   public StileBuilder tls(SSLContext context) {
     requireNonNull(context, "context");
     return tls(() -> context);
@@ -283,7 +303,7 @@ public final class StileBuilder {
   public Stile connect() {
     var settings =
         new Settings(
-            List.copyOf(addresses),
+            servers.addresses(),
             name != null ? name : defaultName(),
             onlyListed,
             retryFor,
@@ -315,25 +335,42 @@ public final class StileBuilder {
     return name.equals(usedDefaultName);
   }
 
+  boolean usesTls() {
+    boolean hasOption = hasDefaultTls || tls != null || trust != null || identity != null;
+    return hasOption || servers.tls();
+  }
+
+  /** The function gives null for the CAs of the JVM. */
+  Function<Log, TrustManager @Nullable []> trustManagers() {
+    if (trust != null) {
+      return trust;
+    }
+    return log -> {
+      List<Certificate> authorities = servers.authorities().apply(log);
+      return authorities.isEmpty() ? null : Pem.trusting(authorities);
+    };
+  }
+
   private Function<Log, @Nullable Supplier<SSLContext>> contexts() {
-    var authorities = trust;
-    var keys = identity;
-    if (authorities == null && keys == null) {
+    if (tls != null || !usesTls()) {
       var given = tls;
       return log -> given;
     }
-    return log ->
-        () -> {
-          try {
-            SSLContext context = SSLContext.getInstance("TLS");
-            context.init(
-                keys == null ? null : keys.apply(log),
-                authorities == null ? null : authorities.apply(log),
-                null);
-            return context;
-          } catch (GeneralSecurityException e) {
-            throw new IllegalStateException("cannot create an SSLContext: " + e, e);
-          }
-        };
+    var authorities = trustManagers();
+    var keys = identity;
+    return log -> () -> context(keys == null ? null : keys.apply(log), authorities.apply(log));
+  }
+
+  private static SSLContext context(KeyManager @Nullable [] keys, TrustManager @Nullable [] trust) {
+    if (keys == null && trust == null) {
+      return defaultContext();
+    }
+    try {
+      SSLContext context = SSLContext.getInstance("TLS");
+      context.init(keys, trust, null);
+      return context;
+    } catch (GeneralSecurityException e) {
+      throw new IllegalStateException("cannot create an SSLContext: " + e, e);
+    }
   }
 }

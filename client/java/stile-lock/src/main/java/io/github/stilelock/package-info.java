@@ -4,7 +4,8 @@
 // - Stile: the calls of a client
 // - StileBuilder, Setup, DefaultName: its settings (SPEC.md 13.1)
 // - Environment, Misspellings: the settings from environment variables (13.26)
-// - Pem, SecretFile, Reloaded: credentials from files
+// - Url, Servers: the addresses, or a URL with the secret and the CAs (13.36)
+// - Pem, SecretFile, UrlFile, Reloaded: credentials from files
 // - Keys: keyOf (13.19)
 // - LockOptions: how to acquire and hold a lock
 // - StileLock, LockGroup: a held lock, and several of them (13.21)

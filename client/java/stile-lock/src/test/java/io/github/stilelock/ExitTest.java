@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -265,9 +266,10 @@ class ExitTest {
   @Test
   void sigtermFreesTheKeyOverTls(@TempDir Path directory) throws Exception {
     var tls = TestCertificate.create(directory);
-    try (var node = tls.startNode()) {
+    Path secret = Files.writeString(directory.resolve("secret"), "sesame");
+    try (var node = tls.startNode("--secret-file=" + secret)) {
       var variables =
-          Map.of("STILE_ADDRS", node.addresses(), "STILE_TLS_CA", tls.certificate().toString());
+          Map.of("STILE_URL", "stiles://sesame@" + node.addresses() + "?ca=" + tls.inUrl());
       Process holder = start(variables, "plain", "closed");
       assertStayHeld(node, "plain", "closed");
       signal(holder, "TERM");

@@ -75,13 +75,15 @@ class InputsTest {
   void misspeltAddressesAreRefusedUnlessTheRightVariableIsSet() throws IOException {
     for (JsonObject vector : vectors("protocol/testdata/vectors/variables.json")) {
       String name = vector.get("name").getAsString();
+      JsonElement means = vector.get("means");
       assertThatNoException()
           .isThrownBy(() -> Stile.fromEnv(Map.of(name, "sesame", "STILE_ADDRS", "127.0.0.1:1")));
       for (String value : List.of("sesame", "")) {
         if (vector.has("refused")) {
           assertThatThrownBy(() -> Stile.fromEnv(Map.of(name, value)), name)
               .isInstanceOf(IllegalArgumentException.class)
-              .hasMessageContainingAll(name, "STILE_ADDRS")
+              .hasMessageContainingAll(
+                  name, means.isJsonNull() ? "STILE_ADDRS" : means.getAsString())
               .hasMessageNotContaining("sesame");
         } else {
           assertThatNoException().isThrownBy(() -> Stile.fromEnv(Map.of(name, value)));

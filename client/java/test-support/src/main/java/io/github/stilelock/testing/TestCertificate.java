@@ -3,6 +3,7 @@ package io.github.stilelock.testing;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.stream.Stream;
 
@@ -17,6 +18,12 @@ public record TestCertificate(Path certificate, Path key) {
       throw new IOException(new String(openssl.getErrorStream().readAllBytes(), UTF_8));
     }
     return new TestCertificate(directory.resolve("cert.pem"), directory.resolve("key.pem"));
+  }
+
+  /** Returns the certificate as the parameter {@code ca} of a URL has it. */
+  public String inUrl() throws IOException {
+    String base64 = Files.readString(certificate).replaceAll("-----.*-----|[\\s=]", "");
+    return base64.replace('+', '-').replace('/', '_');
   }
 
   /** Starts a server with this certificate. */

@@ -43,7 +43,10 @@ public final class Dialer {
   private final Map<Address, InetAddress> lastConnected =
       Collections.synchronizedMap(new WeakHashMap<>());
 
-  /** The secret is supplied as its bytes. Without a rule, it may cross a network in clear text. */
+  /**
+   * The secret is supplied as its bytes, or as "". Without a rule, it may cross a network in clear
+   * text.
+   */
   public Dialer(
       @Nullable Supplier<String> secret,
       @Nullable Supplier<SSLContext> tls,
@@ -65,7 +68,7 @@ public final class Dialer {
             ? InetAddress.getAllByName(host)
             : share("looking up " + host, () -> InetAddress.getAllByName(host), workers);
     List<InetAddress> all = List.of(found);
-    boolean isExposed = sendsSecret && context == null;
+    boolean isExposed = !bytes.isEmpty() && context == null;
     var ips = new ArrayList<>(isExposed && rule != null ? rule.allowed(node.address, all) : all);
     if (node.prefersLastIp) {
       Collections.rotate(ips, -Math.max(0, ips.indexOf(lastConnected.get(node.address))));
