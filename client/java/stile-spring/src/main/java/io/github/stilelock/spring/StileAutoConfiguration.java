@@ -10,17 +10,19 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Function;
 import java.util.function.Supplier;
-import javax.net.ssl.SSLContext;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.autoconfigure.ssl.PropertiesSslBundle;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBindHandlerAdvisor;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.ssl.SslBundle;
 import org.springframework.boot.ssl.SslBundles;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
@@ -76,7 +78,7 @@ public final class StileAutoConfiguration {
     Optional.ofNullable(properties.retryFor()).ifPresent(builder::retryFor);
     Optional.ofNullable(properties.connectTimeout()).ifPresent(builder::connectTimeout);
     if (properties.sslBundle() != null) {
-      builder.tls(reloading(sslBundles.getObject(), properties.sslBundle()));
+      useBundle(builder, sslBundles.getObject(), properties.sslBundle());
     }
     return builder.connect();
   }
@@ -84,7 +86,7 @@ public final class StileAutoConfiguration {
   @Bean
   static ConfigurationPropertiesBindHandlerAdvisor stileReadsItsOwnDurations(
       ConfigurableEnvironment environment) {
-    return parent -> Variables.leavingDurations(parent, environment);
+    return parent -> Variables.leavingDurations(new HiddenValues(parent, environment), environment);
   }
 
   private static StileEventListener both(StileEventListener first, StileEventListener second) {
@@ -97,10 +99,25 @@ public final class StileAutoConfiguration {
     };
   }
 
-  private static Supplier<SSLContext> reloading(SslBundles bundles, String name) {
-    var context = new AtomicReference<>(bundles.getBundle(name).createSslContext());
-    bundles.addBundleUpdateHandler(name, bundle -> context.set(bundle.createSslContext()));
-    return context::get;
+  /** A bundle without CAs of its own keeps those of the URL: SPEC.md 13.36. */
+  private static void useBundle(StileBuilder builder, SslBundles bundles, String name) {
+    SslBundle first = bundles.getBundle(name);
+    // A bundle that the application has registered may have trust managers without a trust store.
+    boolean hasNoCas =
+        first instanceof PropertiesSslBundle && first.getStores().getTrustStore() == null;
+    if (hasNoCas) {
+      builder.tlsCertificate(
+          reloading(bundles, name, bundle -> bundle.getManagers().getKeyManagers()));
+    } else {
+      builder.tls(reloading(bundles, name, SslBundle::createSslContext));
+    }
+  }
+
+  private static <T> Supplier<T> reloading(
+      SslBundles bundles, String name, Function<SslBundle, T> part) {
+    var current = new AtomicReference<>(part.apply(bundles.getBundle(name)));
+    bundles.addBundleUpdateHandler(name, bundle -> current.set(part.apply(bundle)));
+    return current::get;
   }
 
   /** Spring reads a bare number as milliseconds. Whoever writes a small one means seconds. */

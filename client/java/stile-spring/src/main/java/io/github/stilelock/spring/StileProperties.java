@@ -10,12 +10,12 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 /**
  * The properties under {@code stile}. An unknown one is an error.
  *
- * @param addresses Host of each server, with a port unless it is 5625. Required without
- *     STILE_ADDRS.
+ * @param addresses Host of each server, with a port unless it is 5625, or the URL of the cluster.
+ *     Required without STILE_URL, STILE_URL_FILE or STILE_ADDRS.
  * @param name Name of this client in the servers' logs.
  * @param secret Secret that the servers ask for.
  * @param secretFile File with the secret, which is read for each new connection.
- * @param tls Whether to use TLS with the JVM's default trust store, or with STILE_TLS_CA.
+ * @param tls Whether to use TLS, with STILE_TLS_CA, the URL's CA or the JVM's default trust store.
  * @param sslBundle Name of an SSL bundle. Turns TLS on.
  * @param retryFor How long an acquire keeps trying while no server is available.
  * @param onlyListed Whether to refuse redirects to other addresses.
@@ -49,12 +49,16 @@ public record StileProperties(
     if (secret != null && secretFile != null) {
       throw new IllegalArgumentException("set only one of stile.secret and stile.secret-file");
     }
+    if (sslBundle != null && sslBundle.contains("://")) {
+      throw new IllegalArgumentException("stile.ssl-bundle is a URL: move it to stile.addresses");
+    }
   }
 
   /** Returns a description without the secret. */
   @Override
   public String toString() {
-    return "StileProperties" + addresses;
+    boolean isUrl = addresses.stream().anyMatch(HiddenValues::mayBeUrl);
+    return "StileProperties" + (isUrl ? "[URL]" : addresses);
   }
 
   /**

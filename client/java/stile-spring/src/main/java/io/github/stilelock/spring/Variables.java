@@ -25,6 +25,8 @@ final class Variables {
   private static final List<String> RELAXED_FORMS =
       List.of("STILE_ADDRESSES", "STILE_SECRET", "STILE_SECRETFILE", "STILE_RETRYFOR");
 
+  private static final List<String> SERVERS = List.of("STILE_URL", "STILE_URL_FILE", "STILE_ADDRS");
+
   private static final List<String> TLS =
       List.of("STILE_TLS", "STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY");
 
@@ -34,11 +36,6 @@ final class Variables {
   static StileBuilder builder(ConfigurableEnvironment environment, StileProperties properties) {
     Map<String, String> variables = read(environment);
     RELAXED_FORMS.forEach(variables::remove);
-    if (!properties.addresses().isEmpty()) {
-      String addresses = String.join(",", properties.addresses());
-      Stile.builder(addresses); // Its error does not blame the variable.
-      variables.put("STILE_ADDRS", addresses);
-    }
     if (properties.name() != null) {
       variables.remove("STILE_NAME");
     }
@@ -59,11 +56,15 @@ final class Variables {
     if (properties.plaintext() || !blankPlaintext) {
       variables.put("STILE_PLAINTEXT", String.valueOf(properties.plaintext()));
     }
-    StileBuilder builder = Stile.fromEnv(variables); // It names a blank or misspelt STILE_ADDRS.
+    if (!properties.addresses().isEmpty()) {
+      // Boot has split the text at its commas, also those of a URL.
+      return Stile.fromEnv(variables, String.join(",", properties.addresses()));
+    }
+    StileBuilder builder = Stile.fromEnv(variables); // It names a blank or misspelt variable.
     // A default of localhost would give each machine locks of its own.
     Assert.state(
-        variables.containsKey("STILE_ADDRS"),
-        "set stile.addresses, or the variable STILE_ADDRS, to the host of each lock server");
+        SERVERS.stream().anyMatch(variables::containsKey),
+        "set stile.addresses, or the variable STILE_URL or STILE_ADDRS, to the URL of the cluster or to the host of each lock server");
     return builder;
   }
 
