@@ -8,7 +8,6 @@ With FastAPI or Starlette, pass `lifespan=lifespan` to the application instead o
 import asyncio
 import contextlib
 import logging
-import os
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -38,7 +37,7 @@ async def lead(locks: stile.AsyncClient) -> None:
 
 @contextlib.asynccontextmanager
 async def lifespan(_app: object) -> AsyncIterator[None]:
-    async with stile.AsyncClient(os.environ["STILE_ADDRS"]) as locks:
+    async with stile.AsyncClient.from_env() as locks:
         leading = asyncio.create_task(lead(locks))
         try:
             yield

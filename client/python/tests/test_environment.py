@@ -73,7 +73,8 @@ each_variable = pytest.mark.parametrize(
 def test_misspelt_addresses_are_refused(vector: dict[str, Any], value: str, caplog: pytest.LogCaptureFixture) -> None:
     variables = {vector["name"]: value}
     if vector.get("refused"):
-        with pytest.raises(ValueError, match=f"^{vector['name']}: there is no such setting: .* in STILE_ADDRS$"):
+        meant = vector["means"] or "STILE_ADDRS"
+        with pytest.raises(ValueError, match=f"^{vector['name']}: there is no such setting: .* in {meant}$"):
             read_environment(variables, {})
         assert caplog.messages == []
     else:

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import http.server
 import re
-import ssl
 import subprocess
 import sys
 import threading
@@ -232,14 +231,14 @@ def test_the_tokens_of_the_fragments(node: Server) -> None:
         assert exported == [names["token"]]
 
 
-def test_the_options_of_the_fragments(node: Server, tmp_path: Path) -> None:
-    context = mock.Mock(create_default_context=lambda cafile: ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
-    secret = tmp_path / "secret"
-    secret.write_text("open-sesame")
-    for code in [recipe("client/python/README.md", "retry_for=30"), recipe("docs/stuck-locks.md", "free_after_exit")]:
-        local = re.sub(r'"(lock1|10\.0\.0\.1),.*?"', repr(node.addresses), code)
-        assert local != code
-        execute(local, ssl=context, Path=lambda _: secret)["locks"].close()
+def test_the_options_of_the_fragments(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("STILE_URL", f"stile://open-sesame@{node.addresses}")
+    with execute(recipe("client/python/README.md", "retry_for=30"))["locks"] as locks, locks.lock("door"):
+        assert node.is_held("door")
+    code = recipe("docs/stuck-locks.md", "free_after_exit")
+    local = re.sub(r'"10\.0\.0\.1,.*?"', repr(node.addresses), code)
+    assert local != code
+    execute(local)["locks"].close()
 
 
 def test_the_tests_of_the_guide(stile_test_server: Server, stile_test_cluster: Server) -> None:
@@ -275,6 +274,7 @@ def test_the_tests_of_an_application_reach_only_their_own_node(shared_node: Serv
     (tmp_path / "test_app.py").write_text(TESTS_OF_THE_APPLICATION)
     environment = {name: value for name, value in ENVIRONMENT.items() if not name.startswith("PYTEST_")}
     environment.update(STILE_ADDRS=shared_node.addresses, STILE_TLS="true", STILE_SECRET_FILE=str(tmp_path / "missing"))
+    environment.update(STILE_URL=f"stiles://sesame@{shared_node.addresses}", STILE_URL_FILE=str(tmp_path / "missing"))
     subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, env=environment, check=True, timeout=100)
     assert not shared_node.is_held("invoices")
 

@@ -12,6 +12,8 @@ VARIABLES = (
     "STILE_NAME",
     "STILE_RETRY_FOR",
     "STILE_PLAINTEXT",
+    "STILE_URL",
+    "STILE_URL_FILE",
 )
 MAX_LENGTH = 64
 MAX_DISTANCE = 2
@@ -25,7 +27,8 @@ def meant_by(name: str) -> str | None:
     if known or len(name) > MAX_LENGTH or not name.startswith("STILE_"):
         return None
     upper = name.upper()
-    nearest = min(VARIABLES, key=lambda variable: distance(upper, variable))
+    # STILE_ULR is as near to STILE_TLS as to STILE_URL. The same characters decide, or it would lead to the local node.
+    nearest = min(VARIABLES, key=lambda variable: (distance(upper, variable), sorted(upper) != sorted(variable)))
     similar = distance(upper, nearest) <= MAX_DISTANCE or upper.startswith(_PREFIXES)
     return nearest if similar else None
 

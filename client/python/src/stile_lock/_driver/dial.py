@@ -62,20 +62,24 @@ class Dialler:
         address, settings = endpoint.address, self._settings
 
         def found(ips: list[str] | Exception, now: float) -> None:
-            def read(secret: bytes | Exception, now: float) -> None:
-                if isinstance(secret, Exception):
-                    endpoint.failed(attempt, explain(secret), now)
-                else:
-                    endpoint.prepared(attempt, known, secret, now)
-
             if isinstance(ips, Exception):
                 endpoint.failed(attempt, explain(ips), now)
                 return
-            # An address that the user has not given gets no secret in clear text anyway (SPEC.md 13.9).
-            known = self._rule.allowed(address, ips) if self._rule and endpoint.listed else ips
-            if ips and not known:
-                endpoint.failed(attempt, NEEDS_TLS, now)
-            elif settings.secret is None or isinstance(settings.secret, str):
+
+            def read(secret: bytes | Exception, now: float) -> None:
+                if isinstance(secret, Exception):
+                    endpoint.failed(attempt, explain(secret), now)
+                    return
+                # The file of a URL may have no secret.
+                # An address that the user has not given gets no secret in clear text anyway (SPEC.md 13.9).
+                rule = self._rule if secret and endpoint.listed else None
+                known = rule.allowed(address, ips) if rule else ips
+                if ips and not known:
+                    endpoint.failed(attempt, NEEDS_TLS, now)
+                else:
+                    endpoint.prepared(attempt, known, secret, now)
+
+            if settings.secret is None or isinstance(settings.secret, str):
                 read(settings.read_secret(), now)
             else:
                 self._share("reading the secret", lambda: call_blocking(settings.read_secret), read, now)

@@ -9,11 +9,13 @@ import socket
 import ssl
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from .._machine import wire
 from .._machine.address import Address
+from .url import has_scheme, quote, shown
+from .url_source import UrlFile, read_start
 
 MAX_SECRET_FILE = 64 * 1024
 
@@ -24,7 +26,7 @@ Secret = str | os.PathLike[str] | Callable[[], str]
 class Settings:
     addresses: tuple[Address, ...]
     name: bytes | None
-    secret: Secret | None
+    secret: Secret | UrlFile | None = field(repr=False)
     tls: ssl.SSLContext | Callable[[], ssl.SSLContext] | None
     retry_for: float | None
     only_listed: bool
@@ -37,6 +39,8 @@ class Settings:
         secret = self.secret
         if secret is None:
             return b""
+        if isinstance(secret, UrlFile):
+            return (secret.read().secret or "").encode()
         if isinstance(secret, os.PathLike):
             return read_secret_file(secret)
         if callable(secret):
@@ -47,12 +51,11 @@ class Settings:
 
 
 def read_secret_file(path: os.PathLike[str]) -> bytes:
-    with Path(path).open("rb") as file:
-        content = file.read(MAX_SECRET_FILE + 1)
+    content = read_start(path, MAX_SECRET_FILE + 1)
     try:
         return first_secret(content)
     except ValueError as why:
-        raise ValueError(f"the secret file {os.fspath(path)}: {why}") from None
+        raise ValueError(f"the secret file {shown(os.fspath(path))}: {why}") from None
 
 
 def first_secret(content: bytes) -> bytes:
@@ -74,6 +77,15 @@ def first_secret(content: bytes) -> bytes:
     if len(secrets) > 2:
         raise ValueError(f"it has {len(secrets)} lines: give one secret, or the new and the old one")
     return secrets[0]
+
+
+def check_name(name: str) -> str:
+    if has_scheme(name):  # the servers would log it
+        raise ValueError("the name is a URL: give a URL in the place of the addresses, or in STILE_URL")
+    if not wire.valid_name(name.encode()):
+        rule = "it is 1 to 64 bytes without spaces and control characters"
+        raise ValueError(f"{quote(name)} is not a valid name: {rule}")
+    return name
 
 
 def default_name() -> bytes:
