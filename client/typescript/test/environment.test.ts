@@ -149,7 +149,7 @@ test("a misspelt STILE_ADDRS is an error in place of the warning, unless the rig
 	for (const { name, means, refused } of vectors<{ name: string; means: string | null; refused?: true }>("variables")) {
 		const alone = { [name]: "" };
 		if (refused) {
-			assert.throws(() => readEnvironment(alone, {}), new RegExp(`^TypeError: ${name} .*STILE_ADDRS`));
+			assert.throws(() => readEnvironment(alone, {}), new RegExp(`^TypeError: ${name} .*${means ?? "STILE_ADDRS"}$`));
 		} else {
 			assert.equal(readEnvironment(alone, {}).addresses, "127.0.0.1:5625", name);
 		}

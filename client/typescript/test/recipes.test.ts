@@ -50,12 +50,9 @@ function compile(): void {
 	for (const { name, code } of RECIPES) {
 		writeFileSync(`${folder}${name}.ts`, WORK + code.replace(/^import .*importer.*/m, ""));
 	}
-	// This block names hosts and files that don't exist here, so it is only compiled.
+	// This block names hosts that don't exist here, so it is only compiled.
 	const options = recipe("client/typescript/README.md", "lock1,lock2,lock3");
-	writeFileSync(
-		`${folder}options.ts`,
-		`import { readFileSync } from "node:fs"; import { connect } from "stile-lock"; ${options}`,
-	);
+	writeFileSync(`${folder}options.ts`, `import { connectFromEnv } from "stile-lock"; ${options}`);
 	// The worker of "Shutting down" is JavaScript, so its parameters have no types.
 	const compilerOptions = { module: "nodenext", target: "es2022", types: ["node"], noImplicitAny: false, skipLibCheck: true };
 	writeFileSync(`${folder}tsconfig.json`, JSON.stringify({ compilerOptions, include: ["*.ts"] }));

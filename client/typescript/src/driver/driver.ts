@@ -7,6 +7,8 @@
  * - clock.ts: the real clock and timers, also under a test's fake timers
  * - preparations.ts: the lookup of a name, and the other steps before a dial (13.2, 13.31)
  * - secret.ts: the secret, from a string, a file or a function
+ * - url.ts, url-source.ts: one URL for the addresses, the secret and the CAs, and its file (13.36)
+ * - file.ts: reading the file of a secret or a URL
  * - plaintext.ts: no secret in clear text beyond loopback (13.35)
  * - tls-name.ts: the name of a server in a TLS handshake
  * - hanging-dials.ts: dials that would hold up the end of the program (13.31)
@@ -37,6 +39,7 @@ import { Preparations } from "./preparations.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
 import { checkStack } from "./stack.js";
 import { serverNameOf } from "./tls-name.js";
+import type { ReadTls, UrlSource } from "./url-source.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
@@ -89,8 +92,8 @@ export class Driver {
 
 	constructor(
 		private readonly settings: Settings,
-		private readonly secret: Secret | undefined,
-		private readonly readTls: (() => tls.ConnectionOptions | Promise<tls.ConnectionOptions>) | undefined,
+		private readonly secret: Secret | UrlSource | undefined,
+		private readonly readTls: ReadTls | undefined,
 		private readonly logger: Log,
 		readonly fastRelease: boolean,
 	) {

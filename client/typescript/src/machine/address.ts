@@ -3,7 +3,7 @@ import { isIPv6 } from "node:net";
 import { URL } from "node:url"; // Jest's jsdom replaces the global one
 import * as wire from "./wire.js";
 
-const DEFAULT_PORT = 5625;
+export const DEFAULT_PORT = 5625;
 
 /** host:port or [v6]:port. Different spellings of one address have the same id; names are not resolved. */
 export class Address {
