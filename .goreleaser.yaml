@@ -2,7 +2,8 @@
 # one. Builds are reproducible, which `make snapshot-test` checks. The Makefile
 # sets STILE_COMMIT, STILE_BUILT, STILE_EPOCH and STILE_COUNT, because goreleaser finds no
 # commit without a remote. .ci/pack makes the packages for PyPI, npm and Maven of
-# these programs. See docs/internals/releasing.md.
+# these programs. `make deb` replaces the lists goos and goarch, so keep each on one line.
+# See docs/internals/releasing.md.
 version: 2
 project_name: stile
 
