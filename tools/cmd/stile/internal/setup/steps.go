@@ -100,6 +100,6 @@ func until(command string) string { return "until " + command + "; do sleep 1; d
 
 // addCheck is the last step of a change to the nodes.
 func (c *cluster) addCheck(p *plan) {
-	p.add("Check that locks work, and that no node has a problem. A node that has just started may need a few seconds:",
+	p.add("Check that locks work, and that no node has a problem. After a node's start or stop, that may take some seconds:",
 		c.stile(operatorsURL, "check --retry-for 30s"), c.stile(operatorsURL, "status"))
 }
