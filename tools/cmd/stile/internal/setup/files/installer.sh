@@ -153,7 +153,7 @@ for part; do
 	esac
 	[ -r "$file" ] || fail "can't read $file in $PWD"
 	case $action:$part in
-	*:*:*) lines 1 "${part#*:}" <"$file" | send changed_entry "$file" "${part#*:}" ;;
+	*:*:*) lines 1 "${part#*:}" <"$file" | send changed_entry "${part%%:*}" "${part#*:}" ;;
 	new_file:* | *.pem | *.key | *.yaml) send "$action" "$part" <"$file" ;;
 	*) send changed_secret "$part" <"$file" ;;
 	esac
