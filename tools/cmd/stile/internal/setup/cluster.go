@@ -55,7 +55,7 @@ func readCluster(d *directory) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{dir: d}
-	err = json.Unmarshal(content, c)
+	err = json.Unmarshal(textOf(content), c)
 	if c.Format > format {
 		return nil, fmt.Errorf("a later release has written %s: upgrade stile", d.path(clusterFile))
 	}

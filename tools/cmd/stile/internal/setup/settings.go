@@ -154,8 +154,11 @@ func (c *cluster) readMode() (string, error) {
 		}
 		mode := strings.ToLower(append(valuesOf(entries, "replication"), syncMode)[0])
 		modes = append(modes, mode)
-		if meanings[mode] == "" || mode != modes[0] {
-			return "", fmt.Errorf("%s has the replication mode %.80q: give all nodes the mode that the cluster runs in, which is sync, async or quorum", file, mode)
+		if meanings[mode] == "" {
+			return "", fmt.Errorf("%s has the replication mode %.80q: write sync, async or quorum", file, mode)
+		}
+		if mode != modes[0] {
+			return "", fmt.Errorf("%s is in %s mode, but %s in %s mode: give all nodes the mode that the cluster runs in", file, mode, c.dir.path(c.Nodes[0].file(settingsFile)), modes[0])
 		}
 	}
 	return modes[0], nil

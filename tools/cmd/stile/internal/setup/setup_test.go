@@ -316,6 +316,7 @@ func TestNodesKeepWhatTheOperatorHasChanged(t *testing.T) {
 	p.printed(p.addAccount("search"))
 	const own = "# ours\r\nmax_lease: 1h # for now\r\n"
 	p.write("nodes/a/stiled.yaml", "\ufeff"+strings.Replace(p.read("nodes/a/stiled.yaml"), "peers:", "PEERS:", 1)+own)
+	p.write(clusterFile, "\ufeff"+p.read(clusterFile))
 	p.write("nodes/a/"+clientSecret, "new\nold\n")
 	p.write(clientsURL, hexSecret.ReplaceAllString(p.read(clientsURL), "new"))
 	p.write("accounts/search.url", "stiles://search@balancer\n")
