@@ -202,3 +202,16 @@ func TestAnAtSignMayStandElsewhere(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsNearAnAtSign(t *testing.T) {
+	for line, want := range map[string]string{
+		"lock k --secret-file /run/credentials/job@1.service/secret true":     "no such file",
+		"lock stiles://hunter2@a?ca=" + strings.Repeat("x", 300) + " -- true": "looks like a URL",
+	} {
+		var said strings.Builder
+		Run(append([]string{"--addrs", "127.0.0.1:1"}, strings.Fields(line)...), Streams{Out: &said, Err: &said})
+		if !strings.Contains(said.String(), want) || strings.Contains(said.String(), "hunter2") {
+			t.Errorf("%s: want %q in: %s", line, want, &said)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/protocol"
 )
 
 // Every user of a machine can see a command line, and errors end up in logs and mails. So stile refuses a secret in
@@ -28,7 +30,7 @@ var (
 	variableOfError = regexp.MustCompile(`\(from envar (STILE_[A-Z_]+)=`)
 )
 
-// checkNoSecret refuses a URL where it doesn't belong. Keys and the job's command may contain anything.
+// checkNoSecret refuses a URL where it doesn't belong. Valid keys and the job's command may contain anything.
 func checkNoSecret(command *kong.Context) error {
 	for _, flag := range command.Flags() {
 		if !flag.Set || flag.PlaceHolder == "KEY" || flag.Name == "shell" {
@@ -45,10 +47,13 @@ func checkNoSecret(command *kong.Context) error {
 		}
 	}
 	for _, p := range command.Path {
-		if p.Positional == nil || p.Positional.Name == "key" || p.Positional.Name == "text" {
+		if p.Positional == nil || p.Positional.Name == "text" {
 			continue
 		}
 		texts := textsOf(p.Positional.Target)
+		if p.Positional.Name == "key" && protocol.ValidKey([]byte(texts[0])) { // the error for any other key would repeat it
+			continue
+		}
 		if p.Positional.Name == "command" {
 			// No program has such a name, so the URL was meant for stile.
 			texts = texts[:min(1, len(texts))]
@@ -66,7 +71,7 @@ func isMisplacedURL(flag *kong.Flag, text string, isGiven bool) bool {
 		return isGiven && strings.Contains(text, "@")
 	case flag.Name == "admin":
 		return client.IsURL(text)
-	case flag.Group != nil && flag.Group.Key == "Security":
+	case flag.Group != nil && flag.Group.Key == "Security" && !filepath.IsAbs(text):
 		return anyURL.MatchString(text) && !exists(text)
 	}
 	return secretURL.MatchString(text)
