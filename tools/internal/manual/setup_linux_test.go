@@ -181,6 +181,10 @@ func testInstaller(t *testing.T, programs string) {
 	l.must("ssh 10.0.0.1 'echo the-secret-after-a-leak >/etc/stile/secrets/accounts/billing'")
 	l.must("stile setup account prod billing --new-secret")
 	refuses(install("secrets/accounts/billing"), "has a secret that the folder's file lacks")
+	l.must("stile setup account prod x.key --keys x/ && " + install("secrets/accounts/x.key accounts.yaml:x.key"))
+	l.must("ssh 10.0.0.1 'echo a-second-secret-of-the-team >>/etc/stile/secrets/accounts/x.key'")
+	l.must("stile setup account prod x.key --new-secret")
+	refuses(install("secrets/accounts/x.key"), "has a secret that the folder's file lacks")
 
 	// An operator may write the list in another style.
 	l.must(`ssh 10.0.0.1 "sed -i 's/^peers:.*/peers:\r\n- 10.0.0.1:5625\r\n\r\n- 10.0.0.2:5625\r\n# ours/' /etc/stile/stiled.yaml"`)

@@ -25,6 +25,9 @@ type cluster struct {
 	Nodes     []node   `json:"nodes"`                // in the order of peers
 	Removed   []node   `json:"removed,omitempty"`    // the oldest first, while no other node has their ids
 	CertNames []string `json:"cert_names,omitempty"` // in every node's certificate, beside its host
+
+	// GrewFrom is the mode of the single node from which the last change of the list has started, or "".
+	GrewFrom string `json:"grew_from,omitempty"`
 }
 
 // change runs a command on an existing directory, and returns its steps as text.
@@ -84,6 +87,9 @@ func (c *cluster) check() error {
 
 // commit also stores the steps, because a command that has changed the directory can't print them again.
 func (c *cluster) commit(ctx context.Context, p *plan) (string, error) {
+	if c.dir.undone != "" {
+		p.facts = slices.Insert(p.facts, 0, c.dir.undone)
+	}
 	if len(p.steps) == 0 {
 		return p.String(), nil
 	}

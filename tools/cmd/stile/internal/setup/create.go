@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Create makes the directory of a new cluster, and returns the next steps. An empty mode depends on the number of hosts.
@@ -16,6 +17,10 @@ func Create(ctx context.Context, name string, hosts []string, mode string, certN
 	list, err := parseNodes(hosts)
 	if err != nil {
 		return "", err
+	}
+	first, err := parseNode(name)
+	if err == nil && (isIP(first.Host) || strings.Contains(name, ":")) {
+		return "", fmt.Errorf("%s looks like a node, but stands in the place of the directory: give a name such as prod before the hosts", name)
 	}
 	c := &cluster{Format: format}
 	err = errors.Join(c.setNodes(list), c.addCertNames(certNames))

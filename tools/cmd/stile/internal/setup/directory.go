@@ -3,6 +3,7 @@ package setup
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,6 +38,7 @@ type directory struct {
 	abs     string
 	lock    *flock.Flock
 	changes files
+	undone  string // what to tell the user about an unfinished change, or ""
 }
 
 // openDirectory undoes the changes of a command that was killed.
@@ -127,17 +129,23 @@ func (d *directory) write(file string, content []byte) { d.changes[file] = conte
 
 func (d *directory) remove(file string) { d.changes[file] = nil }
 
+// A revision is an entry of undoFile.
+type revision struct {
+	Former []byte // the content
+	Next   []byte // the digest of the new content
+}
+
 // commit stores all changes, or none if it fails or ctx ends.
 func (d *directory) commit(ctx context.Context) error {
-	former := files{}
-	for file := range d.changes {
-		content, err := d.readStored(file)
+	revisions := map[string]revision{}
+	for file, next := range d.changes {
+		former, err := d.readStored(file)
 		if err != nil {
 			return err
 		}
-		former[file] = content
+		revisions[file] = revision{former, digestOf(next)}
 	}
-	record, err := json.Marshal(former)
+	record, err := json.Marshal(revisions)
 	if err != nil {
 		return err
 	}
@@ -160,38 +168,58 @@ func (d *directory) commit(ctx context.Context) error {
 	return fmt.Errorf("%w; %s is as it was", err, d.name)
 }
 
+// digestOf is nil for no file.
+func digestOf(content []byte) []byte {
+	if content == nil {
+		return nil
+	}
+	digest := sha256.Sum256(content)
+	return digest[:]
+}
+
 // undo restores the files that undoFile has, if it exists.
 func (d *directory) undo() error {
+	err := d.store(tempFile, nil)
+	if err != nil {
+		return err
+	}
 	record, err := os.ReadFile(d.path(undoFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return d.store(tempFile, nil)
+		return nil
 	}
-	var former files
+	var revisions map[string]revision
 	if err == nil {
-		err = json.Unmarshal(record, &former)
+		err = json.Unmarshal(record, &revisions)
 	}
-	for file, content := range former {
+	d.undone = "The unfinished change of an earlier command was undone."
+	// The disk may be full, so the new files go first.
+	bySize := func(a, b string) int { return len(revisions[a].Former) - len(revisions[b].Former) }
+	for _, file := range slices.SortedFunc(maps.Keys(revisions), bySize) {
 		if err == nil {
-			err = d.restore(file, content)
+			err = d.restore(file, revisions[file])
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("can't undo the unfinished change in %s: %w; mend that, and run the command again", d.path(undoFile), err)
 	}
-	return errors.Join(d.store(tempFile, nil), d.store(undoFile, nil))
+	return d.store(undoFile, nil)
 }
 
-// restore leaves a file alone if the change has not reached it, because the disk may be full.
-func (d *directory) restore(file string, content []byte) error {
+// restore leaves a file alone if the change has not reached it, or if somebody has edited it since.
+func (d *directory) restore(file string, r revision) error {
 	if !filepath.IsLocal(file) {
 		return fmt.Errorf("%q is no file of the directory", file)
 	}
 	stored, err := d.readStored(file)
-	isUnchanged := stored != nil && content != nil && bytes.Equal(stored, content)
-	if err != nil || isUnchanged {
+	digest := digestOf(stored)
+	switch {
+	case err != nil || stored != nil && bytes.Equal(digest, digestOf(r.Former)):
 		return err
+	case stored == nil || bytes.Equal(digest, r.Next):
+		return d.store(file, r.Former)
 	}
-	return d.store(file, content)
+	d.undone += " " + d.path(file) + " has been edited since, and may still have that change."
+	return nil
 }
 
 // store replaces or removes one file, in a way that survives a power cut.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A listChange leads from one list of nodes and its mode to another.
@@ -46,6 +47,9 @@ func (c *cluster) changeNodes(list []node, mode string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.GrewFrom != "" && slices.Equal(c.Nodes, old[:1]) {
+		return c.undoGrowth(old, mode)
+	}
 	l := newListChange(old, c.Nodes, oldMode, mode)
 	err = l.check(c.Nodes)
 	if err != nil {
@@ -57,11 +61,39 @@ func (c *cluster) changeNodes(list []node, mode string) (*plan, error) {
 		return p, nil
 	}
 	p.say("The steps lead from %s in %s mode to %s in %s mode.", names(old), oldMode, names(c.Nodes), l.mode)
+	p.say("If that is wrong, take none of them, and first go back with: %s", c.nodesCommand(old, oldMode))
+	switch {
+	case l.growsFromOne():
+		c.GrewFrom = oldMode
+	case l.changesList():
+		c.GrewFrom = ""
+	}
 	err = c.writeNodes(p, l)
 	if err != nil {
 		return nil, err
 	}
 	return p, c.addNodeSteps(p, l)
+}
+
+func (c *cluster) nodesCommand(list []node, mode string) string {
+	hosts := each(list, func(n node) string { return quote(n.String()) })
+	return "stile setup nodes " + quote(c.dir.name) + " " + strings.Join(hosts, " ") + " --replication " + mode
+}
+
+// undoGrowth takes back a mistyped way from one node to more. The former list undoes any other change by itself, but a running
+// cluster can't shrink to one node.
+func (c *cluster) undoGrowth(old []node, mode string) (*plan, error) {
+	settings := []setting{replication(cmp.Or(mode, c.GrewFrom))}
+	c.GrewFrom = ""
+	for _, s := range c.peerSettings(old[0]) {
+		settings = append(settings, setting{name: s.name})
+	}
+	p := new(plan)
+	p.say("%s is back at the single node %s.", c.dir.name, c.Nodes[0])
+	_, err := c.updateURLs(p, old)
+	p.add("Install nothing. This is right only if you have not started the other nodes, because a running cluster can't shrink to one node. " +
+		"If they run, give this command their list again, and ignore its steps.")
+	return p, errors.Join(err, c.set(c.Nodes[0], settings), c.updateTargets(new(plan), old))
 }
 
 // check has the rules of docs/cluster.md.

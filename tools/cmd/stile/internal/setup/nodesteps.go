@@ -12,8 +12,8 @@ func (c *cluster) addNodeSteps(p *plan, l listChange) error {
 	if needsDowntime {
 		c.explainDowntime(p, l)
 	} else {
-		p.say("The cluster keeps serving, and keeps its locks.")
-		p.add("Check that the status reports no problems, except those of a node that you are removing:", c.atOldNodes(l, "status"))
+		p.say("The cluster keeps its locks, and keeps serving unless a node is down.")
+		p.add("Check the status. Go on only if it reports no problems, except those of a node that you are removing:", c.atOldNodes(l, "status"))
 	}
 	if len(l.added) > 0 {
 		c.addNewMachineSteps(p, l)
@@ -47,7 +47,7 @@ func (c *cluster) atOldNodes(l listChange, arguments string) string {
 func (c *cluster) addNewMachineSteps(p *plan, l listChange) {
 	model := l.kept[0]
 	p.add(fmt.Sprintf("Look at %s in the folder of each new node, such as %s. It has the settings of %s. Correct any that name that node, and add "+
-		"any that you have made only on its machine. A new node's state directory must be empty, unless the node returns with its own.",
+		"any that you have made only on its machine. A new node's state directory must be empty, so move away what it has from an earlier time.",
 		settingsFile, c.dir.path(l.added[0].folder()), c.dir.path(model.folder())))
 	if c.isLoopback() {
 		return

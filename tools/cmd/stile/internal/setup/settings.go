@@ -30,9 +30,15 @@ const (
 	quorumMode = "quorum"
 )
 
+// A setting without a value is removed.
 type setting struct{ name, value string }
 
-func (s setting) line() string { return s.name + ": " + s.value + "\n" }
+func (s setting) line() string {
+	if s.value == "" {
+		return ""
+	}
+	return s.name + ": " + s.value + "\n"
+}
 
 // ownSettings differ between the nodes, at least on one laptop.
 func (c *cluster) ownSettings(n node) []setting {
@@ -58,9 +64,6 @@ func (c *cluster) ownSettings(n node) []setting {
 
 // peerSettings are those that a single node must not have.
 func (c *cluster) peerSettings(n node) []setting {
-	if len(c.Nodes) == 1 {
-		return nil
-	}
 	return []setting{
 		c.peers(),
 		{"tls-ca", c.pathOnMachine(n, trustedCAFile)},
@@ -92,7 +95,11 @@ func quotedList(texts []string) string {
 
 func (c *cluster) firstSettings(n node, mode string) []byte {
 	text := "# The settings of a node: see stiled --help. You can add your own. Change peers and replication with stile setup nodes.\n"
-	for _, s := range slices.Concat(c.ownSettings(n), []setting{replication(mode)}, c.peerSettings(n)) {
+	settings := append(c.ownSettings(n), replication(mode))
+	if len(c.Nodes) > 1 {
+		settings = append(settings, c.peerSettings(n)...)
+	}
+	for _, s := range settings {
 		text += s.line()
 	}
 	return []byte(text)

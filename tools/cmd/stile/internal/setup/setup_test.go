@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/client"
 )
 
 func ok(t *testing.T, err error) {
@@ -40,7 +42,7 @@ func create(t *testing.T, hosts, mode string) prod {
 
 const three = "10.0.0.1 10.0.0.2 10.0.0.3"
 
-var hexSecret = regexp.MustCompile(`[0-9a-f]{48}`)
+var hexSecret = regexp.MustCompile(`stile\+[0-9a-f]{48}`)
 
 // printed checks the result of a command that must succeed.
 func (p prod) printed(steps string, err error) string {
@@ -369,6 +371,43 @@ func TestIDs(t *testing.T) {
 	}
 }
 
+func TestMistypedWayFromOneNode(t *testing.T) {
+	t.Parallel()
+	p := create(t, "a", "")
+	before := p.files()
+	has(t, p.printed(p.nodes("a b typo", quorumMode)), "go back with: stile setup nodes "+p.dir+" a --replication sync")
+	p.printed(p.nodes("a", ""))
+	for file, content := range before {
+		if p.files()[file] != content && file != stepsFile && file != clusterFile {
+			t.Errorf("%s has become:\n%s", file, p.read(file))
+		}
+	}
+	has(t, p.printed(p.nodes("a b c", "")), "from a in sync mode", "needs downtime")
+	p.printed(p.nodes("a b d", ""))
+	p.refuses(func() (string, error) { return p.nodes("a", "") }, "one node")
+}
+
+func TestForgottenDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"10.0.0.1", "localhost:7000", "::1"} {
+		_, err := Create(t.Context(), name, []string{"a", "b"}, "", nil)
+		if err == nil || !strings.Contains(err.Error(), "place of the directory") {
+			t.Errorf("%s: the error is %v", name, err)
+		}
+	}
+}
+
+func TestURLWithoutItsAtSignShowsNoSecret(t *testing.T) {
+	t.Parallel()
+	secret := newSecret()
+	for _, text := range []string{"stiles://" + secret, "stiles://" + secret + "a,b", "stiles://a@" + secret} {
+		_, err := client.FindURL(text)
+		if err == nil || hexSecret.MatchString(err.Error()) {
+			t.Errorf("%s: the error is %v", text, err)
+		}
+	}
+}
+
 func TestChangesOfTheList(t *testing.T) {
 	t.Parallel()
 	for _, try := range []struct{ old, oldMode, list, mode, refusal string }{
@@ -458,6 +497,20 @@ func TestInterruptedCommandsChangeNothing(t *testing.T) {
 			t.Fatalf("after %d files, the directory has changed: %v", files, err)
 		}
 	}
+}
+
+func TestUndoingKeepsLaterEdits(t *testing.T) {
+	t.Parallel()
+	p := create(t, "a b", "")
+	var record string
+	_, err := ChangeNodes(&interruption{context.Background(), 0, func() { record = p.read(undoFile) }}, p.dir, []string{"a", "c"}, "")
+	if err == nil {
+		t.Fatal("the command was not interrupted")
+	}
+	p.write(undoFile, record)
+	p.write("nodes/a/stiled.yaml", p.read("nodes/a/stiled.yaml")+"log-level: debug\n")
+	has(t, p.printed(Renew(t.Context(), p.dir, nil)), "was undone", "stiled.yaml has been edited since")
+	has(t, p.read("nodes/a/stiled.yaml"), "log-level: debug")
 }
 
 func TestInterruptedCreateLeavesNothing(t *testing.T) {

@@ -100,6 +100,5 @@ func until(command string) string { return "until " + command + "; do sleep 1; d
 
 // addCheck is the last step of a change to the nodes.
 func (c *cluster) addCheck(p *plan) {
-	p.add("Check that locks work, and that no node has a problem. After a node's start or stop, that may take some seconds:",
-		c.stile(operatorsURL, "check --retry-for 30s"), c.stile(operatorsURL, "status"))
+	p.add("Wait until locks work, and until no node has a problem:", until(c.stile(operatorsURL, "check")), until(c.stile(operatorsURL, "status")))
 }

@@ -16,11 +16,12 @@ const (
 	secretEntropy = 24 // bytes
 )
 
-// newSecret has only characters that need no quotes or escapes anywhere.
+// newSecret has only characters that need no quotes or escapes anywhere. No host has a plus sign, so a URL that has lost
+// its @ is malformed. Otherwise a client would look the secret up in DNS, and name it in its error.
 func newSecret() string {
 	secret := make([]byte, secretEntropy)
 	rand.Read(secret)
-	return hex.EncodeToString(secret)
+	return "stile+" + hex.EncodeToString(secret)
 }
 
 // A url is the text of a URL (SPEC.md 13.36), in the parts that the commands replace.

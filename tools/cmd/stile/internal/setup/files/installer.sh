@@ -58,11 +58,16 @@ changed_file() {
 	base64 -d | stage "$1"
 }
 
-# A rotation keeps the secret that is in force. Otherwise the folder may have one that was revoked on the machine.
+secrets_in() { tr -d '\r' <"$1" | awk 'NF { print $1 }'; }
+
+# A rotation begins by keeping all secrets that are in force, and ends by keeping the first. With any other change,
+# the folder may have a secret that was revoked on the machine.
 changed_secret() {
 	changed_file "$1"
 	[ -s "$root/$1" ] && [ -s "$work/new/$1" ] || return 0
-	awk 'NF { print $1; exit }' "$root/$1" | tr -d '\r' | grep -qFf - "$work/new/$1" ||
+	secrets_in "$work/new/$1" >"$work/secrets"
+	[ "$(secrets_in "$root/$1" | head -n 1)" != "$(head -n 1 "$work/secrets")" ] || return 0
+	! secrets_in "$root/$1" | grep -qvxFf "$work/secrets" ||
 		refuse "$root/$1 has a secret that the folder's file lacks. Copy the file from the machine into the folder, or delete it on the machine"
 }
 
@@ -154,6 +159,7 @@ for part; do
 	[ -r "$file" ] || fail "can't read $file in $PWD"
 	case $action:$part in
 	*:*:*) lines 1 "${part#*:}" <"$file" | send changed_entry "${part%%:*}" "${part#*:}" ;;
+	changed_file:secrets/accounts/*) send changed_secret "$part" <"$file" ;;
 	new_file:* | *.pem | *.key | *.yaml) send "$action" "$part" <"$file" ;;
 	*) send changed_secret "$part" <"$file" ;;
 	esac
