@@ -18,7 +18,7 @@ import (
 )
 
 // newest is the highest cluster version of this commit, and releasedVersion that of the latest release.
-const newest, releasedVersion = 4, 4
+const newest, releasedVersion = 5, 4
 
 // released returns the path of a program of the latest release.
 func released(t *testing.T, program string) string {

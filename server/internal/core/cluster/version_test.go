@@ -19,6 +19,15 @@ func (n *node) restartAs(speaks int) {
 	n.start(n.w.cfg.FailureTimeout)
 }
 
+// newWorldAtVersion4 has nodes whose epoch files are below the newest version.
+func newWorldAtVersion4(nodes int, fatalf func(string, ...any)) *world {
+	w := newWorld(nodes, usual(), fatalf)
+	for _, n := range w.nodes {
+		n.version = 4
+	}
+	return w
+}
+
 func (w *world) wantVersions(when string, want ...int) {
 	w.tick(3*time.Second, true)
 	var got []int
@@ -35,7 +44,7 @@ func (w *world) wantVersions(when string, want ...int) {
 }
 
 func TestVersionWaitsForEveryNode(t *testing.T) {
-	w := newWorld(3, usual(), t.Fatalf)
+	w := newWorldAtVersion4(3, t.Fatalf)
 	for _, n := range w.nodes {
 		n.restartAs(5 - n.id%2)
 	}
@@ -70,7 +79,7 @@ func TestOnlyAnActiveNodeRaisesItsPeersToTheOldestVersion(t *testing.T) {
 
 // While a node is added, it may be in the lists of only some nodes.
 func TestVersionWaitsForAnUnlistedNode(t *testing.T) {
-	w := newWorld(3, usual(), t.Fatalf)
+	w := newWorldAtVersion4(3, t.Fatalf)
 	w.nodes[0].peers = "n0:1,n1:1"
 	w.cut[[2]int{0, 2}], w.cut[[2]int{2, 0}] = "silent", "silent"
 	for _, n := range w.nodes {
@@ -85,7 +94,7 @@ func TestVersionWaitsForAnUnlistedNode(t *testing.T) {
 // never falls. The world checks that no node gets a message that it can't read.
 func TestVersionInAnyOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(rapid.IntRange(1, 4).Draw(t, "nodes"), usual(), t.Fatalf)
+		w := newWorldAtVersion4(rapid.IntRange(1, 4).Draw(t, "nodes"), t.Fatalf)
 		for _, n := range w.nodes {
 			n.restartAs(4)
 		}

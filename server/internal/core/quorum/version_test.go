@@ -29,7 +29,7 @@ func TestKindsOfTheNewestVersion(t *testing.T) {
 			items = append(items, kind)
 		}
 	}
-	if want := map[int][]int{3: {1, 2, 3, 4, 5, 6, 7, 8}, 4: {1, 2, 3, 4, 5, 6, 7, 8}}[versions.Newest]; !slices.Equal(items, want) {
+	if want := map[int][]int{5: {1, 2, 3, 4, 5, 6, 7, 8}}[versions.Newest]; !slices.Equal(items, want) {
 		t.Errorf("a log may have the items %v, and version %d has %v", items, versions.Newest, want)
 	}
 }

@@ -21,7 +21,7 @@ func TestKindsOfTheNewestVersion(t *testing.T) {
 		}
 	}
 	want := map[int]struct{ records, frames []int }{
-		4: {[]int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0x11, 0x13, 0x15, 0x1c, 0x21, 0x25, 0x31, 0x35, 0x40}, []int{0x80, 0x81, 0x82, 0x83}},
+		5: {[]int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0x11, 0x13, 0x15, 0x1c, 0x21, 0x25, 0x31, 0x35, 0x40}, []int{0x80, 0x81, 0x82, 0x83}},
 	}[versions.Newest]
 	if !slices.Equal(records, want.records) || !slices.Equal(frames, want.frames) {
 		t.Errorf("there are the records %v and the frames %v, and version %d has %v", records, frames, versions.Newest, want)

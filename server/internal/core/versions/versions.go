@@ -6,12 +6,12 @@ package versions
 import "fmt"
 
 const (
-	// Oldest is the lowest version at which a node runs, and the version of a new cluster. A node reads the
-	// files of lower versions, but refuses a peer that does not speak this one.
+	// Oldest is the lowest version at which a node runs. A node reads the files of lower versions,
+	// but refuses a peer that does not speak this one.
 	Oldest = 4
 
 	// Newest is the highest version that this release can read and write.
-	Newest = 4
+	Newest = 5
 )
 
 // LaterError says that a later release has written a file. Trying again can't succeed.

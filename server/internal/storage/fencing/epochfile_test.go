@@ -86,3 +86,25 @@ func TestMarkFollowsTheClusterVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestStoredVersionRisesOnlyWithAWrite(t *testing.T) {
+	dir := t.TempDir()
+	s, err := OpenStore(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.RaiseVersion(versions.Newest)
+	if err := s.Remember(t.Context(), Pair{}); err != nil || s.StoredVersion() != firstVersion {
+		t.Errorf("without an epoch, the stored version is %d, %v", s.StoredVersion(), err)
+	}
+	if err := errors.Join(s.Put(t.Context(), Pair{N: 7}), s.Close()); err != nil || s.StoredVersion() != versions.Newest {
+		t.Errorf("after a write, the stored version is %d, %v", s.StoredVersion(), err)
+	}
+	s, err = OpenStore(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil || s.StoredVersion() != versions.Newest {
+		t.Errorf("at the next start, the stored version is %d, %v", s.StoredVersion(), err)
+	}
+}

@@ -58,6 +58,7 @@ type Store struct {
 
 	found   record       // in the file when it was opened
 	version atomic.Int64 // of the cluster
+	stored  atomic.Int64 // see StoredVersion
 	took    atomic.Int64 // the last write that succeeded
 
 	timeMu     sync.Mutex        // guards the next three; never held during a write
@@ -103,7 +104,11 @@ func OpenStore(dir string) (*Store, error) {
 	opened := time.Now()
 	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
 	s.version.Store(firstVersion)
-	if s.found, err = s.read(); err != nil {
+	s.found, err = s.read()
+	if err == nil {
+		err = s.confirmVersion()
+	}
+	if err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -131,9 +136,26 @@ func (s *Store) Retire() {
 // Known is the highest epoch in the directory when it was opened, 0 if there was none.
 func (s *Store) Known() Pair { return s.found.Pair }
 
-// Version is the cluster version that the file is marked with. A release that does not speak it
-// refuses the directory.
+// Version is the cluster version that the file is marked with, or will be at its next write.
 func (s *Store) Version() int { return int(s.version.Load()) }
+
+// StoredVersion is the cluster version that the file has even after a power cut. A release that does not speak it
+// refuses the directory, so the node may use the formats of that version there. It can rise while the node runs,
+// and any goroutine may ask.
+func (s *Store) StoredVersion() int { return int(s.stored.Load()) }
+
+// confirmVersion sets StoredVersion to the version that was read. The process that has written the file may have
+// died before it synced the directory.
+func (s *Store) confirmVersion() error {
+	if s.Version() > versions.Oldest {
+		err := disk.SyncDir(s.dir)
+		if err != nil {
+			return fmt.Errorf("state directory %s can't be flushed: %w; check the disk", s.dir, err)
+		}
+	}
+	s.stored.Store(s.version.Load())
+	return nil
+}
 
 // RaiseVersion has each later write mark the file with a cluster version, and reports whether that
 // is higher than before. It is for one goroutine at a time.
@@ -361,7 +383,8 @@ func (s *Store) put(r record) (err error) {
 			disk.Remove(f.Name())
 		}
 	}()
-	_, err = f.WriteString(encodeEpoch(r, s.Version()))
+	version := s.Version()
+	_, err = f.WriteString(encodeEpoch(r, version))
 	if err == nil {
 		err = f.Sync()
 	}
@@ -375,7 +398,11 @@ func (s *Store) put(r record) (err error) {
 		return err
 	}
 	s.removeLeftovers()
-	return disk.SyncDir(s.dir)
+	if err = disk.SyncDir(s.dir); err != nil {
+		return err
+	}
+	s.stored.Store(int64(version))
+	return nil
 }
 
 // removeLeftovers removes the files of attempts that were interrupted by a crash.
