@@ -38,20 +38,22 @@ func TestUpgradeAndRollbackOfAllNodesAtOnceKeepTheTable(t *testing.T) {
 	}
 }
 
-// A release that stored no table has cut the mark off the file lock, and has changed the locks without the table.
-func TestUpgradeIgnoresATableWithoutTheMark(t *testing.T) {
+// An operator may take the pid in that file for stale. The latest release needs the mark again for a rollback.
+func TestAnEmptiedLockFileCostsNoLock(t *testing.T) {
 	t.Parallel()
-	c := withoutPeers(t, stiled)
+	c := withoutPeers(t, stiled, pinned)
+	stateDir := c.Node(1).StateDir()
 	c.start(1)
 	c.active(1)
-	c.hold(1, 3, time.Hour)
-	c.stop(1)
-	ok(t, os.WriteFile(filepath.Join(c.Node(1).StateDir(), "lock"), []byte("4711\n"), 0o600))
+	held := c.hold(1, 3, time.Hour)
+	c.Node(1).Kill()
+	ok(t, os.Truncate(filepath.Join(stateDir, "lock"), 0))
 
 	c.start(1)
 	c.active(1)
-	held := c.hold(1, 3, time.Hour) // the same keys, which must be free
+	c.stillHeld(1, held)
 	c.Node(1).Kill()
+	c = withoutPeers(t, released(t, "stiled"), "--state-dir", stateDir)
 	c.start(1)
 	c.active(1)
 	c.released(1, held)

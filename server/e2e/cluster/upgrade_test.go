@@ -20,6 +20,9 @@ import (
 // newest is the highest cluster version of this commit, and releasedVersion that of the latest release.
 const newest, releasedVersion = 5, 4
 
+// pinned keeps the way back open, as in "Go back" of docs/upgrades.md.
+var pinned = fmt.Sprint("--max-cluster-version=", releasedVersion)
+
 // released returns the path of a program of the latest release.
 func released(t *testing.T, program string) string {
 	t.Helper()

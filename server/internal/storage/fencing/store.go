@@ -1,11 +1,9 @@
 package fencing
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -23,7 +21,6 @@ import (
 
 const (
 	epochFile = "epoch"
-	lockFile  = "lock"
 
 	// storeLimit is how long one attempt to store an epoch may take. If the disk is slower,
 	// the attempt has failed. After a slow write that has succeeded in the end, the next one
@@ -51,7 +48,7 @@ type record struct {
 // Store keeps the highest known epoch in a state directory.
 type Store struct {
 	dir   string
-	lock  *os.File
+	lock  dirLock
 	clock func() time.Time // time.Now, except in tests
 	// uptime is a monotonic clock. Tests replace it.
 	uptime func() time.Duration
@@ -74,33 +71,13 @@ type Store struct {
 // OpenStore opens the state directory, which it creates if necessary, and locks it against other
 // processes until Close. Every error names the directory and says what to do.
 func OpenStore(dir string) (*Store, error) {
-	remedy := func(err error) string {
-		return cmp.Or(access.StateDirAdvice(err, dir), "choose another with --state-dir")
-	}
 	if err := disk.MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("state directory %s can't be created: %w; %s", dir, err, remedy(err))
+		return nil, fmt.Errorf("state directory %s can't be created: %w; %s", dir, err, remedy(err, dir))
 	}
-	_, err := os.Stat(filepath.Join(dir, lockFile))
-	isNew := err != nil
-	lock, err := disk.Create(filepath.Join(dir, lockFile), os.O_RDWR, 0o600)
+	lock, err := lockDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("state directory %s can't be written: %w; %s", dir, err, remedy(err))
+		return nil, err
 	}
-	// The kernel releases the lock when the process ends.
-	if err := disk.Lock(lock); err != nil {
-		defer lock.Close()
-		if !errors.Is(err, disk.ErrLocked) {
-			return nil, fmt.Errorf("state directory %s can't be locked: %w; choose one on a local disk with --state-dir", dir, err)
-		}
-		pid, _ := io.ReadAll(io.LimitReader(lock, pidLen))
-		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(strings.TrimSpace(string(pid)), err.Error()))
-	}
-	// The pid is for the error above. A node must also start when the disk is full.
-	text := fmt.Sprintf("pid %-*d", pidLen-len("pid "), os.Getpid())
-	if isNew {
-		text += tableMark // a backup may have a table without this file
-	}
-	_, _ = lock.WriteAt([]byte(text), 0)
 	opened := time.Now()
 	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
 	s.version.Store(firstVersion)
@@ -123,7 +100,7 @@ func HasEpoch(dir string) bool {
 }
 
 // Close unlocks the directory.
-func (s *Store) Close() error { return s.lock.Close() }
+func (s *Store) Close() error { return s.lock.close() }
 
 // Retire waits for a write that is under way, and has later ones fail. A process that opens the directory
 // again must call it before Close, or a late write could replace a newer epoch.

@@ -46,12 +46,6 @@ func Exists(stateDir string) bool {
 func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
 	files := dirIn(h.StateDir)
 	cfg := Config{FS: files, Dir: files.path, Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
-	if h.isStale() {
-		err := h.removeStale()
-		if err != nil {
-			return nil, nil, h.explain(err)
-		}
-	}
 	err := h.Store.MarkTable()
 	if err != nil {
 		return nil, nil, h.explain(err)
@@ -76,9 +70,6 @@ func (h Home) Read() (*cluster.Saved, error) {
 	if !Exists(h.StateDir) {
 		return nil, nil
 	}
-	if h.isStale() {
-		return nil, h.explain(h.removeStale())
-	}
 	files, l := dirIn(h.StateDir), new(loader)
 	log, err := openLog(files, l)
 	if err != nil {
@@ -89,14 +80,6 @@ func (h Home) Read() (*cluster.Saved, error) {
 
 // Remove removes the files.
 func (h Home) Remove() error { return h.explain(removeAll(dirIn(h.StateDir))) }
-
-// isStale reports whether a release that stores no table has run since the files were written.
-func (h Home) isStale() bool { return !h.Store.TableIsMarked() && Exists(h.StateDir) }
-
-func (h Home) removeStale() error {
-	h.Logger.Warn("removing the stored lock table: a release that doesn't store it has run since", slog.String("dir", filepath.Join(h.StateDir, DirName)))
-	return removeAll(dirIn(h.StateDir))
-}
 
 func (h Home) explain(err error) error {
 	where := filepath.Join(h.StateDir, DirName)

@@ -17,6 +17,10 @@ var ErrLocked = errors.New("the file is locked")
 // releases the lock when the file is closed, and when the process ends.
 func Lock(f *os.File) error { return lock(f) }
 
+// LockDir is Lock for a directory, which stays locked until the returned file is closed. Its only error is ErrLocked.
+// The file is nil where a directory can't be locked.
+func LockDir(dir string) (*os.File, error) { return lockDir(dir) }
+
 // SyncDir writes the entries of a directory to the disk. It does nothing on a file system that can't sync a directory,
 // such as some shared folders of virtual machines.
 func SyncDir(dir string) error { return syncDir(dir) }

@@ -16,6 +16,22 @@ func lock(f *os.File) error {
 	return err
 }
 
+func lockDir(dir string) (locked *os.File, err error) {
+	d, cannotOpen := openDir(dir)
+	if cannotOpen != nil {
+		return nil, nil
+	}
+	err = syscall.Flock(int(d.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if err == nil {
+		return d, nil
+	}
+	_ = d.Close() // nothing was written
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, ErrLocked
+	}
+	return nil, nil
+}
+
 func syncDir(dir string) error {
 	d, err := openDir(dir)
 	if err != nil {

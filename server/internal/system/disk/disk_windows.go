@@ -17,6 +17,9 @@ func lock(f *os.File) error {
 	return err
 }
 
+// lockDir does nothing. Windows can't lock a directory, but lets nobody remove or replace an open file in it.
+func lockDir(string) (*os.File, error) { return nil, nil }
+
 // syncDir needs a handle with write access, which os.Open does not give.
 func syncDir(dir string) error {
 	d, err := os.OpenFile(dir, os.O_WRONLY|windows.O_FILE_FLAG_BACKUP_SEMANTICS, 0)
