@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// In sync mode, each release opens the table that the other release has stored. The latest release would remove a
-// table whose file lock lacks the mark.
+// While the version is pinned, each release opens the table that the other release has stored. The latest release would
+// remove a table whose file lock lacks the mark.
 
 func TestUpgradeAndRollbackKeepTheTableOfASingleNode(t *testing.T) {
 	t.Parallel()
-	c := withoutPeers(t, stiled)
+	c := withoutPeers(t, stiled, pinned)
 	stateDir := c.Node(1).StateDir()
 	c.start(1)
 	c.active(1)
@@ -30,7 +30,7 @@ func TestUpgradeAndRollbackOfAllNodesAtOnceKeepTheTable(t *testing.T) {
 	t.Parallel()
 	c := releasedCluster(t, "sync")
 	old := c.Node(1).Binary
-	c.restartAll(stiled)
+	c.restartAll(stiled, pinned)
 	for _, program := range []string{old, stiled} {
 		held := c.hold(1, 10, time.Hour)
 		c.restartAll(program)
@@ -60,7 +60,7 @@ func TestAnEmptiedLockFileCostsNoLock(t *testing.T) {
 }
 
 // restartAll kills the nodes that run, and starts all nodes with a program.
-func (c *cluster) restartAll(program string) {
+func (c *cluster) restartAll(program string, flags ...string) {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		if n.Running() {
@@ -68,6 +68,8 @@ func (c *cluster) restartAll(program string) {
 		}
 		n.Binary = program
 	}
-	ok(c.t, c.StartAll())
+	for _, n := range c.Nodes() {
+		c.start(n.ID, flags...)
+	}
 	c.settled(1)
 }

@@ -184,8 +184,7 @@ func upgradeRolling(t *testing.T, mode string, order [3]int) {
 	line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
 	l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
 
-	// The setting keeps the way back open, as in "Go back" of docs/upgrades.md.
-	c.replace(order[0], stiled, fmt.Sprint("--max-cluster-version=", releasedVersion))
+	c.replace(order[0], stiled, pinned)
 	c.replace(order[1], stiled)
 	c.atVersion(releasedVersion)
 	c.replace(order[2], stiled)

@@ -19,8 +19,7 @@ func (l *Loop) passOnVersion() {
 		return
 	}
 	l.version.Store(int32(version))
-	// A node without peers and without a log leaves nothing that an older release could misread.
-	if l.Alone() || !l.cfg.Store.RaiseVersion(version) {
+	if !l.cfg.Store.RaiseVersion(version) {
 		return
 	}
 	go func() {

@@ -135,7 +135,7 @@ func (l *Loop) memberConfig() cluster.Config {
 	cfg := l.cfg
 	version := cfg.Store.Version()
 	if l.Alone() {
-		version = cfg.MaxVersion
+		version = cfg.MaxVersion // before its first epoch, which then stores the version too
 	}
 	return cluster.Config{
 		Self: l.self.ID, Peers: l.peers, Incarnation: l.incarnation,
