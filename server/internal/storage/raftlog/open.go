@@ -181,12 +181,16 @@ func read(stateDir, remedy string) (*Log, error) {
 			return unreadable
 		})
 	}
+	var damaged *wal.CorruptError
 	switch {
 	case errors.As(err, new(*versions.LaterError)):
 		return nil, fmt.Errorf("%s: %w", l.files.dir, err)
 	case unreadable != nil:
 		return nil, fmt.Errorf("%s: %w; %s", l.files.dir, err, remedy)
-	case errors.As(err, new(*wal.CorruptError)), errors.Is(err, wal.ErrEmpty):
+	case errors.As(err, &damaged):
+		damaged.File = l.files.path(damaged.File) // package wal knows the file by another name
+		return nil, lostData(stateDir, damaged, remedy)
+	case errors.Is(err, wal.ErrEmpty):
 		return nil, lostData(stateDir, err, remedy)
 	case err != nil:
 		return nil, fmt.Errorf("the log in %s can't be opened: %w", stateDir, err)

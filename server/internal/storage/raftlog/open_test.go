@@ -56,7 +56,10 @@ func TestDamagedLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err = Open(cfg); err == nil || !strings.Contains(err.Error(), test.want) {
-			t.Errorf("with %d peers: %v; want %q", len(test.peers), err, test.want)
+			t.Fatalf("with %d peers: %v; want %q", len(test.peers), err, test.want)
+		}
+		if !strings.Contains(err.Error(), name+" is damaged") {
+			t.Errorf("the error doesn't name %s: %v", name, err)
 		}
 	}
 }

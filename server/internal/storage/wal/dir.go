@@ -48,6 +48,16 @@ func (d *Dir) Size(name string) (int64, error) {
 	return info.Size(), nil
 }
 
+// DropCache is that of FS.
+func (d *Dir) DropCache(name string) error {
+	file, err := disk.OpenFile(d.Path(name), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_ = disk.SyncData(file) // this may report an earlier failure, and the next read shows what that has cost
+	return errors.Join(disk.DropCache(file), file.Close())
+}
+
 // Open is that of FS. It also creates the file's directory.
 func (d *Dir) Open(name string, size int64) (File, error) {
 	path := d.Path(name)

@@ -66,7 +66,15 @@ func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*
 		return nil, err
 	}
 	marked := err == nil
-	l, err := read(disk, each)
+	l, err := list(disk)
+	if err == nil && len(l.segments) > 0 {
+		// After a failed sync the kernel may keep data in memory that it will never write. The ext4 of Linux 6.12 even loses a
+		// second write of those pages, and reports success. So the log is what the disk has.
+		err = disk.DropCache(l.last().name())
+	}
+	if err == nil {
+		err = l.read(each)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +87,7 @@ func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*
 	}
 	l.mark, l.ahead = decodeMark(mark), ahead
 	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastWrite) > 0 {
-		// After a failed sync the kernel may keep data in memory that it will never write, and report
-		// later syncs as successful. Only the last write can have failed, so it is done again.
+		// Only Linux drops its cache on request. Elsewhere the last write, which alone can have failed, is done again.
 		if err := disk.WriteAt(l.last().name(), l.lastWrite, l.size-int64(len(l.lastWrite))); err != nil {
 			return nil, err
 		}

@@ -147,3 +147,34 @@ func FuzzOpen(f *testing.F) {
 		}
 	})
 }
+
+// What is confirmed after a failed sync and a new Open outlasts a power cut, although the kernel has lost the failed write.
+func TestDataThatOnlyTheCacheHasIsDropped(t *testing.T) {
+	disk := waltest.New()
+	disk.Phantoms = true
+	l, _ := open(t, disk)
+	appendAll(t, l, 1, 2)
+	disk.Fail = failAfter(1)
+	if l.Append(2, []byte("lost")) == nil {
+		t.Fatal("the sync has succeeded")
+	}
+	disk.Fail = nil
+	l, _ = open(t, disk)
+	appendAll(t, l, 2, 4)
+	disk.Crash(rand.New(rand.NewPCG(1, 1)))
+	_, got := open(t, disk)
+	if !slices.Equal(got, written(1, 4)) {
+		t.Errorf("the log has %q", got)
+	}
+}
+
+// failAfter lets some calls of a disk succeed, and fails all later ones.
+func failAfter(calls int) func() error {
+	return func() error {
+		calls--
+		if calls < 0 {
+			return errors.New("input/output error")
+		}
+		return nil
+	}
+}

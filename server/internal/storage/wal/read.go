@@ -44,8 +44,11 @@ func (s *segment) checkpointBefore(index uint64) int64 {
 
 // Read calls each with the data of every batch, and changes nothing. It may do so before it finds damage.
 func Read(fs FS, each func(batch []byte)) error {
-	_, err := read(fs, each)
-	return err
+	l, err := list(fs)
+	if err != nil {
+		return err
+	}
+	return l.read(each)
 }
 
 // From calls take with the data of the batches in order, until it returns false. The first of them is the
@@ -78,8 +81,8 @@ func (l *Log) From(index uint64, take func(batch []byte) (more bool)) error {
 	return nil
 }
 
-// read returns a log without an open file.
-func read(fs FS, each func(batch []byte)) (*Log, error) {
+// list returns a log whose segments are not read yet.
+func list(fs FS) (*Log, error) {
 	names, err := fs.List()
 	if err != nil {
 		return nil, err
@@ -91,28 +94,33 @@ func read(fs FS, each func(batch []byte)) (*Log, error) {
 			l.segments = append(l.segments, s)
 		}
 	}
+	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.number, b.number) })
+	return l, nil
+}
+
+// read reads the segments that list has found. It opens none for writing.
+func (l *Log) read(each func(batch []byte)) error {
 	if len(l.segments) == 0 {
 		l.segments = []*segment{{}}
-		return l, nil
+		return nil
 	}
-	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.number, b.number) })
 	for i, s := range l.segments {
 		if s.number != l.segments[0].number+uint64(i) {
-			return nil, &CorruptError{s.name(), 0, "the file before it is missing"}
+			return &CorruptError{s.name(), 0, "the file before it is missing"}
 		}
 		rest, err := l.readSegment(s, each)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		l.size, l.truncated = s.size, used(rest, s.size)
 		switch last := s == l.last(); {
 		case len(rest) > 0 && (!last || s.batchAfter(rest, l.truncated)):
-			return nil, &CorruptError{s.name(), int(s.size), "a checksum is wrong, and this is not the end of the log"}
+			return &CorruptError{s.name(), int(s.size), "a checksum is wrong, and this is not the end of the log"}
 		case s.size == 0 && last && i == 0 && s.number > 0:
-			return nil, &CorruptError{s.name(), 0, "it has no data, and the files before it were removed"}
+			return &CorruptError{s.name(), 0, "it has no data, and the files before it were removed"}
 		}
 	}
-	return l, nil
+	return nil
 }
 
 // readSegment passes on the batches up to the first invalid one, and returns the rest of the file.

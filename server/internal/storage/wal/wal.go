@@ -54,6 +54,8 @@ type FS interface {
 	// ReadAt is that of io.ReaderAt.
 	ReadAt(name string, b []byte, offset int64) (int, error)
 	Size(name string) (int64, error)
+	// DropCache syncs a file, and has the next reads and writes find what is on the disk.
+	DropCache(name string) error
 
 	// Open opens a file for writing, after cutting it to the size. It creates a file that
 	// does not exist.

@@ -25,6 +25,9 @@ type Disk struct {
 	Pinned string
 	// Reorder lets a later write reach the disk before an earlier one, unless a sync came between them.
 	Reorder bool
+	// Phantoms has a failed sync lose the new data for good, as on the ext4 of Linux 6.12. That data can be read, written again and
+	// synced, but it turns into zeros when the cache is dropped or the power fails.
+	Phantoms bool
 }
 
 type file struct {
@@ -35,6 +38,8 @@ type file struct {
 	before []byte // the durable data, if WriteAt has changed it since
 
 	overwritten []overwrite // by a wal.File since the last sync
+
+	phantomFrom, phantomTo int // see Disk.Phantoms
 }
 
 // New returns an empty disk.
@@ -93,6 +98,7 @@ func (d *Disk) Crash(rng *rand.Rand) {
 			delete(d.stable, name) // its removal has reached the disk
 			continue
 		}
+		f.losePhantom()
 		f.tear(rng)
 		if f.before != nil && rng.IntN(2) == 0 {
 			f.data = f.before
@@ -170,6 +176,16 @@ func (d *Disk) Size(name string) (int64, error) {
 	return 0, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 }
 
+// DropCache implements wal.FS.
+func (d *Disk) DropCache(name string) error {
+	f := d.files[name]
+	if f == nil {
+		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	}
+	f.losePhantom()
+	return nil
+}
+
 // Remove implements wal.FS.
 func (d *Disk) Remove(name string) error {
 	if name == d.Pinned {
@@ -193,7 +209,15 @@ func (f *file) Sync() error {
 	if err == nil && !f.d.Forget {
 		f.synced, f.before, f.overwritten = len(f.data), nil, nil
 	}
+	if err != nil && f.d.Phantoms && f.phantomTo == 0 {
+		f.phantomFrom, f.phantomTo = f.synced, len(f.data)
+	}
 	return err
+}
+
+func (f *file) losePhantom() {
+	clear(f.data[min(f.phantomFrom, len(f.data)):min(f.phantomTo, len(f.data))])
+	f.phantomFrom, f.phantomTo = 0, 0
 }
 
 func (f *file) Close() error { return nil }
