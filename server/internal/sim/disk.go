@@ -29,6 +29,7 @@ type disk struct {
 	writesHang, flushesHang Time // of the table, until then
 	fullUntil               Time
 	capacity                int64 // of the files until then
+	switches                int   // counts the snapshots that have joined the table's log
 
 	files                *waltest.Disk
 	volume               volume

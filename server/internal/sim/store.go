@@ -46,7 +46,7 @@ func (p *process) openStore(cfg *cluster.Config) *cluster.Saved {
 	n.disk.files.Reorder = true
 	file, saved, err := tablefile.Open(tablefile.Config{
 		FS: limitedFiles{n.disk.files, &n.disk}, Logger: slog.New(slog.DiscardHandler),
-		Clock: p.clock, Boot: boot, Space: n.disk.space, Unit: p.s.plan.unit,
+		Clock: p.clock, Boot: boot, Space: n.disk.space, Unit: p.s.plan.unit, Version: func() int { return n.version },
 	})
 	n.must(err)
 	p.store = store{p: p, file: file}
@@ -86,9 +86,13 @@ func (st *store) write() {
 	}
 	st.writeSince = 0
 	var more bool
+	switches := p.n.disk.switches
 	p.n.disk.use(func() { more = st.file.Write() })
 	if st.log != nil && !st.file.State(p.clock()).Failed {
 		st.written = st.log.Pos()
+		if p.n.disk.switches > switches { // a snapshot is flushed when it joins the log
+			st.flushed, st.flushedAt = st.written, s.now
+		}
 	}
 	begun, due := st.file.BeginFlush()
 	if due {

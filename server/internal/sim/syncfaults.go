@@ -190,6 +190,13 @@ func (l limitedFiles) Open(name string, size int64) (wal.File, error) {
 	return limitedFile{file, l.disk}, err
 }
 
+func (l limitedFiles) Rename(from, to string) error {
+	if from == wal.SpareName {
+		l.disk.switches++
+	}
+	return l.Disk.Rename(from, to)
+}
+
 type limitedFile struct {
 	wal.File
 	disk *disk

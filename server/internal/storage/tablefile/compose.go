@@ -13,7 +13,7 @@ const (
 	// During a snapshot, a batch has rowsPerChange times as many bytes of rows as of changes, within these bounds. So the
 	// snapshot ends before the changes take much space, and an answer waits for the flush of only a few rows.
 	leastRows, mostRows = 32 << 10, 1 << 20
-	rowsPerChange       = 4
+	rowsPerChange       = 8
 )
 
 // composer makes the batches.
@@ -24,6 +24,8 @@ type composer struct {
 	reader *replication.Reader // of that log; nil: no changes are written until the next snapshot begins
 	rows   replication.Source  // of the snapshot under way; nil: there is none
 
+	hasAllRows bool // the batches have all rows of that snapshot
+
 	whole    bool                 // the batches so far contain the complete table as of position
 	hadTable bool                 // the batches so far contain a complete table, which may be outdated
 	position replication.Position // of the last change in the batches
@@ -32,10 +34,12 @@ type composer struct {
 	clock   time.Duration // the table's clock, which runs only while log is not nil (sync-mode.md 5)
 	clockAt time.Duration // the reading of Config.Clock when clock was last advanced
 
-	sizes   tableSize
-	flags   flags // of the batch in buf
-	buf     []byte
-	portion []byte
+	sizes      tableSize
+	flags      flags // of the batch in buf
+	buf        []byte
+	sectionsAt int // in buf
+	portion    []byte
+	forLog     []byte // the part of buf that is no part of a snapshot
 }
 
 // begin begins a batch, with the note unless note is nil.
@@ -52,14 +56,31 @@ func (c *composer) begin(boot uint64, note *cluster.Note) {
 		c.flags |= hasNote
 		c.buf = appendNote(c.buf, boot, note)
 	}
+	c.sectionsAt = len(c.buf)
 }
 
-// finish returns the batch. now must have been read after the changes were added, or they would seem older than they are.
-func (c *composer) finish(now time.Duration) []byte {
+// logBatch returns the batch for the log's file. It has no rows, and has the changes only if they continue the table in that file.
+// stamp completes it.
+func (c *composer) logBatch() []byte {
+	if c.flags&(continues|inSnapshot) == continues {
+		return c.buf
+	}
+	c.forLog = append(c.forLog[:0], c.buf[:c.sectionsAt]...)
+	all := batch{sections: c.buf[c.sectionsAt:]}
+	for kind, records := range all.eachSection {
+		if kind == changesSection && c.flags&continues != 0 {
+			withHeader, start := beginSection(c.forLog, kind)
+			c.forLog = endSection(append(withHeader, records...), start)
+		}
+	}
+	return c.forLog
+}
+
+// stamp writes the header of a batch. now must have been read after the changes were added, or they would seem older than they are.
+func (c *composer) stamp(data []byte, f flags, now time.Duration) {
 	c.advanceClock(now)
-	h := header{flags: c.flags, clock: c.clock, uptime: now, position: c.position}
-	h.put(c.buf)
-	return c.buf
+	h := header{flags: f, clock: c.clock, uptime: now, position: c.position}
+	h.put(data)
 }
 
 func (c *composer) advanceClock(now time.Duration) {
@@ -73,7 +94,7 @@ func (c *composer) advanceClock(now time.Duration) {
 // the batch gets the rest of the previous log. Otherwise the batch must be empty.
 func (c *composer) follow(to logSwitch, now time.Duration) {
 	c.advanceClock(now)
-	c.rows = nil // a snapshot under way is given up, because its rows have positions of the previous log
+	c.rows, c.hasAllRows = nil, false // a snapshot under way is given up, because its rows have positions of the previous log
 	if to.continues {
 		c.addChanges(math.MaxUint64)
 	}
@@ -93,11 +114,19 @@ func (c *composer) follow(to logSwitch, now time.Duration) {
 
 // loseTrack is called when the next changes don't continue the table in the files. No changes are written until a snapshot begins.
 func (c *composer) loseTrack() {
-	c.whole, c.reader, c.rows = false, nil, nil
+	c.whole, c.reader, c.rows, c.hasAllRows = false, nil, nil, false
 	c.flags &^= continues | begins | inSnapshot
 }
 
-// beginSnapshot makes the batch the first one of a snapshot. That batch must begin a file.
+// dropSnapshot gives up the snapshot under way, if there is one.
+func (c *composer) dropSnapshot() {
+	c.rows, c.hasAllRows = nil, false
+	if !c.whole {
+		c.loseTrack()
+	}
+}
+
+// beginSnapshot makes the batch the first one of a snapshot.
 func (c *composer) beginSnapshot() {
 	if c.reader == nil {
 		c.reader = c.log.NewReaderAtEnd()
@@ -150,10 +179,9 @@ func (c *composer) addRows() (complete bool) {
 	return false
 }
 
-// endSnapshot makes the batch the last one of the snapshot.
+// endSnapshot is called when the files have the whole snapshot.
 func (c *composer) endSnapshot() {
-	c.flags |= ends
-	c.rows, c.portion = nil, nil
+	c.rows, c.hasAllRows, c.portion, c.forLog = nil, false, nil, nil
 	c.whole, c.hadTable = true, true
 	c.sizes.endSnapshot()
 }

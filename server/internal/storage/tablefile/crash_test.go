@@ -15,7 +15,7 @@ import (
 // was reported.
 func TestTableSurvivesAnyCrash(t *testing.T) {
 	snapshots := 0
-	for seed := range uint64(120) {
+	for seed := range uint64(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { snapshots += crashAgainAndAgain(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 	if snapshots < 1000 {
@@ -24,7 +24,8 @@ func TestTableSurvivesAnyCrash(t *testing.T) {
 }
 
 func crashAgainAndAgain(t *testing.T, rng *rand.Rand) (snapshots int) {
-	r := newRig(t)
+	r := newRigAt(t, newNamesVersion-1)
+	r.disk.Reorder = rng.IntN(2) == 0
 	r.heldAt = map[replication.Position]map[string]uint64{}
 	r.record()
 	change := func() {
@@ -65,20 +66,23 @@ func crashAgainAndAgain(t *testing.T, rng *rand.Rand) (snapshots int) {
 			case n < 50:
 				change()
 			case n < 70:
+				hadRows := r.file.composer.rows != nil || r.file.wal != nil && r.file.wantsSnapshot()
 				r.file.Write()
+				if hadRows && r.file.composer.flags&ends != 0 {
+					snapshots++
+				}
 				if !flushing {
 					flush, flushing = r.file.BeginFlush()
 				}
 			case n < 85 && flushing:
 				r.file.EndFlush(flush, flush.Wait())
 				flushing = false
-				if flush.endsSnapshot {
-					snapshots++
-				}
 			case n < 90:
 				r.file.Flush()
 			case n < 98:
 				r.now += time.Duration(rng.IntN(300)) * time.Millisecond
+			case n == 98 && rng.IntN(10) == 0:
+				r.version = newNamesVersion
 			default:
 				turn()
 			}
@@ -137,17 +141,8 @@ func TestDamageIsNeverTakenForATable(t *testing.T) {
 }
 
 func TestMissingSnapshotIsDamage(t *testing.T) {
-	r := newRig(t)
-	r.grantMany(0, 5000)
-	r.settle()
-	for first := r.segments()[0]; len(r.segments()) == 1 && r.segments()[0] == first; r.file.Write() {
-		r.renew("key/0")
-	}
-	names := r.segments()
-	if len(names) != 2 {
-		t.Fatalf("no snapshot is under way: %q", names)
-	}
-	must(t, r.disk.Remove(names[0]))
+	r := newRigWithOldFiles(t)
+	must(t, r.disk.Remove(r.segments()[0]))
 	_, _, err := Open(r.config())
 	if !errors.Is(err, ErrDamaged) {
 		t.Errorf("a part of a snapshot was opened: %v", err)
@@ -161,7 +156,7 @@ func TestFilesThatShrinkBeforeTheirRecordsAreReadGiveAnError(t *testing.T) {
 	_, saved, err := Open(r.config())
 	must(t, err)
 	name := r.segments()[0]
-	r.disk.Cut(name, len(r.disk.Files()[name])-1)
+	r.disk.Cut(name, int(r.file.wal.Used())-1)
 	err = saved.Records(func(*replication.Record) {})
 	if !errors.Is(err, errChanged) {
 		t.Errorf("a part of the table was read as the whole: %v", err)

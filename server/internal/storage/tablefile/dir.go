@@ -3,6 +3,7 @@ package tablefile
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/stile-lock/stile/server/internal/storage/wal"
@@ -16,6 +17,8 @@ const DirName = "table"
 type dir struct {
 	wal.Dir
 	path string
+
+	opened *disk.Directory // as of the last Open; nil: there was none
 }
 
 func dirIn(stateDir string) *dir {
@@ -50,7 +53,57 @@ func (d *dir) Remove(name string) error {
 	return d.Dir.Remove(name)
 }
 
-func (d *dir) Sync() error { return disk.SyncDir(d.path) }
+// Open also opens the directory, which may be a new one. Rename and Sync then need no further file descriptor.
+func (d *dir) Open(name string, size int64) (wal.File, error) {
+	file, err := d.Dir.Open(name, size)
+	if err != nil {
+		return nil, err
+	}
+	opened, err := disk.OpenDirectory(d.path)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	d.closeDirectory()
+	d.opened = opened
+	return file, nil
+}
+
+func (d *dir) closeDirectory() {
+	if d.opened != nil {
+		_ = d.opened.Close() // nothing is written to it
+		d.opened = nil
+	}
+}
+
+var errHardLink = errors.New("a backup may have a hard link to the file")
+
+// Rename follows an Open.
+func (d *dir) Rename(from, to string) error {
+	info, err := os.Stat(d.Path(from))
+	if err != nil {
+		return err
+	}
+	if to == wal.SpareName && disk.HasHardLink(info) {
+		return wal.Refused(errHardLink) // the spare file is overwritten
+	}
+	err = d.opened.Rename(from, to)
+	if err != nil && exists(d.Path(from)) {
+		return wal.Refused(err)
+	}
+	return err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func (d *dir) Sync() error {
+	if d.opened == nil {
+		return disk.SyncDir(d.path)
+	}
+	return d.opened.Sync()
+}
 
 func (d *dir) space() (free, size int64) {
 	free, size, err := disk.Space(d.path)

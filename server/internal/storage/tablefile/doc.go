@@ -8,6 +8,7 @@
 //   - inbox.go: what the member asks for
 //   - compose.go: the next batch, from the replication log and the rows of a snapshot
 //   - file.go: writes and flushes
+//   - spare.go: the file to which a snapshot is written
 //   - upkeep.go: what is done every second, and the recovery from a failure
 //   - space.go: when a snapshot is due, and whether the disk has space
 //

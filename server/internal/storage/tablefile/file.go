@@ -18,7 +18,7 @@ import (
 const (
 	// flushWithin is how long changes for which nobody waits stay unflushed.
 	flushWithin = 25 * time.Millisecond
-	// mostUnflushed bounds the unflushed rows of a snapshot, because the flush for an answer has to flush them too.
+	// mostUnflushed bounds the unflushed bytes of each file, because an answer may have to wait for their flush.
 	mostUnflushed = 256 << 10
 
 	never = time.Duration(math.MaxInt64)
@@ -26,13 +26,16 @@ const (
 
 // Config is what a [File] needs from outside.
 type Config struct {
-	FS     wal.FS
+	FS     wal.RenamingFS
 	Dir    string // of the files, for messages
 	Logger *slog.Logger
 
 	// Clock is monotonic. If Boot is not 0, it is the same for all processes of a boot, and Boot identifies that boot.
 	Clock func() time.Duration
 	Boot  uint64
+
+	// Version returns the cluster version that the epoch file durably has. If it is nil, the files have the oldest format.
+	Version func() int
 
 	// Space returns the free bytes of the volume, and its size. The size is 0 if the volume doesn't tell.
 	Space func() (free, size int64)
@@ -55,6 +58,8 @@ type File struct {
 	cfg      Config
 	wal      *wal.Log // nil after a failure
 
+	hasOlderFiles bool // a start has found files from before the last snapshot
+
 	noteDue  bool          // the next batch has the note
 	written  progress      // of the last batch
 	flushAt  time.Duration // when the batches that nobody waits for are flushed
@@ -71,14 +76,14 @@ type File struct {
 	state     cluster.DiskState
 	busySince [2]time.Duration // of the write and of the flush under way; 0: there is none
 	failure   error
+	noSpare   error // why the log has no spare file
 	measured  measurement
 }
 
 // progress says what the files contain, up to and including one batch.
 type progress struct {
-	position     replication.Position
-	serial       uint64 // of the last note
-	endsSnapshot bool   // a snapshot has ended, so the older files can be removed after the flush
+	position replication.Position
+	serial   uint64 // of the last note
 }
 
 // ErrDamaged says that the files have lost data.
@@ -100,6 +105,7 @@ func Open(cfg Config) (*File, *cluster.Saved, error) {
 	f.composer = composer{whole: whole, hadTable: whole, position: saved.Position, clock: table.header.clock, note: saved.Note}
 	f.composer.sizes = tableSize{last: table.rows, since: table.changes}
 	f.note = saved.Note
+	f.hasOlderFiles = l.tableIsInLast(log.BatchesOfLastFile())
 	f.space.used = table.bytes
 	f.written.position = saved.Position
 	f.state.Written, f.state.Flushed = saved.Position, saved.Position
@@ -107,8 +113,8 @@ func Open(cfg Config) (*File, *cluster.Saved, error) {
 }
 
 // openLog passes the batches to the loader. If the files have lost data, the error is ErrDamaged.
-func openLog(fs wal.FS, l *loader) (*wal.Log, error) {
-	log, err := wal.Open(fs, 0, l.add, l.check)
+func openLog(fs wal.RenamingFS, l *loader) (*wal.Log, error) {
+	log, err := wal.OpenWithSpare(fs, l.add, l.check)
 	if err == nil && log.Lost() {
 		err = errCutShort
 		_ = log.Close() // nothing was written
@@ -145,7 +151,7 @@ func (f *File) Write() (more bool) {
 		f.fail(err)
 	}
 	f.setBusy(0, 0)
-	return f.isUsable() && (f.takesRows() || f.mayBeginSnapshot())
+	return f.isUsable() && (f.takesRows() || f.wantsSnapshot() || f.mayEndSnapshot() || f.choreDue() <= now)
 }
 
 func (f *File) isUsable() bool { return f.wal != nil && f.broken == nil }
@@ -162,39 +168,41 @@ func (f *File) write(now time.Duration) error {
 	// this node was last active (sync-mode.md 4).
 	isNews := f.noteDue && (c.log != nil || note.Serial != 0)
 	c.note = note
-	beginsSnapshot := len(switches) == 0 && f.isUsable() && f.mayBeginSnapshot()
+	beginsSnapshot := len(switches) == 0 && f.isUsable() && f.wantsSnapshot()
 	if f.noteDue || beginsSnapshot {
 		c.begin(f.cfg.Boot, &c.note)
 	} else {
 		c.begin(f.cfg.Boot, nil)
 	}
-	empty, before := len(c.buf), c.position
+	before := c.position
 	for _, to := range switches {
 		c.follow(to, now)
 	}
 	if !f.isUsable() {
 		return nil
 	}
+	err = f.renameFiles()
+	if err != nil {
+		return err
+	}
 	if len(switches) > 0 && !c.whole {
-		err = f.measure(now) // the table may have another size
+		err = f.measure() // the table may have another size
 		if err != nil {
 			return err
 		}
+	}
+	if c.rows == nil && f.wal.Spare() != nil {
+		f.wal.Spare().Rewind()
 	}
 	if beginsSnapshot {
-		err = f.wal.BeginFile()
-		if err != nil {
-			return err
-		}
 		c.beginSnapshot()
-		f.space.inSnapshot = 0
+	}
+	err = f.doChore(now)
+	if err != nil {
+		return err
 	}
 	f.fill()
-	changed := len(c.buf) > empty || c.position != before || c.flags&(begins|ends) != 0 || isNews
-	if !changed && !tick {
-		return nil
-	}
-	return f.put(changed)
+	return f.put(isNews || c.whole && c.position != before, tick)
 }
 
 // fill adds the changes, and the next rows of a snapshot.
@@ -205,39 +213,64 @@ func (f *File) fill() {
 		return
 	}
 	c.flags |= inSnapshot
-	if !f.takesRows() || !c.addRows() {
-		return
+	if f.takesRows() {
+		c.hasAllRows = c.addRows()
 	}
-	if f.hasSwitches() {
-		c.rows = nil // the table may have been replaced while its rows were read
-		return
+	// After a switch of the replication log, the table may have been replaced while its rows were read.
+	if f.mayEndSnapshot() && !f.hasSwitches() {
+		c.flags |= ends
 	}
-	c.endSnapshot()
 }
 
-func (f *File) takesRows() bool { return f.composer.rows != nil && f.wal.Unsynced() < mostUnflushed }
+func (f *File) takesRows() bool {
+	return f.composer.rows != nil && !f.composer.hasAllRows && !f.isSpareFlushDue()
+}
 
-// mayBeginSnapshot is false during a flush, because a snapshot closes the file that is being flushed.
-func (f *File) mayBeginSnapshot() bool { return !f.flushing && f.wantsSnapshot() }
-
-// put writes the batch that the composer has. changed is false for a batch that only stores the time, which needs no flush.
-func (f *File) put(changed bool) error {
+// put writes the batch that the composer has. changed says that the batch has a new note or position. tick asks for a batch
+// that only stores the time, which needs no flush.
+func (f *File) put(changed, tick bool) error {
 	c := &f.composer
-	err := f.reserve()
+	now, all := f.cfg.Clock(), c.flags
+	data := c.logBatch()
+	changed = changed || len(data) > c.sectionsAt
+	if changed || tick {
+		c.stamp(data, all&^(begins|inSnapshot|ends), now)
+		err := f.putInLog(data, changed, now)
+		if err != nil {
+			return err
+		}
+	}
+	isNews := changed || tick || len(c.buf) > c.sectionsAt || all&(begins|ends) != 0
+	if all&inSnapshot == 0 || !isNews {
+		return nil
+	}
+	// The file joins the log only with its whole snapshot, so a part of the snapshot alone is damage.
+	c.stamp(c.buf, all&^continues|hadTable, now)
+	return f.putInSpare(c.buf, all&ends != 0)
+}
+
+// putInLog appends a batch to the log's file. If that file is full and can't grow, the changes are stored with the next snapshot.
+func (f *File) putInLog(data []byte, changed bool, now time.Duration) error {
+	c := &f.composer
+	fits, err := f.reserve(wal.SpaceFor(data))
 	if err != nil {
 		return err
 	}
-	now := f.cfg.Clock()
-	data := c.finish(now)
+	if !fits {
+		c.whole = false
+		if c.rows == nil {
+			c.loseTrack()
+		}
+		return f.measure()
+	}
 	err = f.wal.Write(data)
 	if err != nil {
 		return err
 	}
 	f.noteDue = false
-	f.space.add(int64(len(data)), c.flags)
+	f.space.add(int64(len(data)))
 	f.written.serial = c.note.Serial
-	f.written.endsSnapshot = c.flags&ends != 0 || f.written.endsSnapshot
-	if c.flags&(continues|ends) != 0 {
+	if c.flags&continues != 0 {
 		f.written.position = c.position
 	}
 	if changed {
@@ -245,19 +278,16 @@ func (f *File) put(changed bool) error {
 	}
 	f.stateMu.Lock()
 	f.state.Written = f.written.position
-	if c.flags&ends != 0 {
-		f.noteRecovery()
-	}
 	f.stateMu.Unlock()
 	return nil
 }
 
 // Due is when Write is to be called at the latest.
 func (f *File) Due() time.Duration {
-	if f.flushing {
+	if f.flushing || !f.isUsable() {
 		return f.upkeep.at
 	}
-	return min(f.flushAt, f.upkeep.at)
+	return min(f.flushAt, f.upkeep.at, f.choreDue())
 }
 
 // Flush is a flush under way.
@@ -271,8 +301,10 @@ func (f *File) isFlushDue(now time.Duration) bool {
 	if f.flushing || !f.isUsable() {
 		return false
 	}
-	return f.flushNow || now >= f.flushAt || f.written.endsSnapshot || f.wal.Unsynced() >= mostUnflushed
+	return f.flushNow || now >= f.flushAt || f.wal.Unsynced() >= mostUnflushed || f.isSpareFlushDue()
 }
+
+func (f *File) isSpareFlushDue() bool { return f.wal.Spare().Unsynced() >= mostUnflushed }
 
 // BeginFlush follows a Write. If a flush is due, the caller calls its Wait, and then EndFlush.
 func (f *File) BeginFlush() (flush Flush, due bool) {
@@ -282,13 +314,15 @@ func (f *File) BeginFlush() (flush Flush, due bool) {
 	if f.wal.Unsynced() == 0 {
 		f.flushAt, f.flushNow = never, false
 		f.noteFlushed(f.written)
+	}
+	if f.wal.Unsynced() == 0 && !f.isSpareFlushDue() {
 		return Flush{}, false
 	}
 	now := f.cfg.Clock()
 	if !f.isFlushDue(now) {
 		return Flush{}, false
 	}
-	flush = Flush{f.wal.BeginSync(), f.written, f.flushAt != never}
+	flush = Flush{f.wal.BeginSync(f.isSpareFlushDue()), f.written, f.flushAt != never}
 	f.flushing, f.flushAt, f.flushNow = true, never, false
 	f.upkeep.flushedAt = now
 	f.setBusy(1, now)
@@ -305,10 +339,6 @@ func (f *File) EndFlush(flush Flush, err error) {
 	if err == nil {
 		f.noteFlushed(flush.progress)
 		f.markChanged.CompareAndSwap(false, flush.hasChanges)
-	}
-	if err == nil && flush.endsSnapshot {
-		f.written.endsSnapshot = false
-		err = f.removeOlderFiles()
 	}
 	if err != nil {
 		f.fail(err)

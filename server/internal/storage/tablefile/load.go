@@ -103,6 +103,11 @@ func (l *loader) whole() extent {
 	return *l.table
 }
 
+// tableIsInLast reports whether so many of the last batches are enough for the table.
+func (l *loader) tableIsInLast(batches int) bool {
+	return l.table != nil && l.table.first > l.batches-batches
+}
+
 // check is called after the last add. It returns why the batches make no usable table.
 func (l *loader) check() error {
 	if l.err == nil && l.table == nil && l.hadTable {
@@ -115,8 +120,8 @@ func (l *loader) check() error {
 type batchReader func(each func(data []byte)) error
 
 // readerOf reads the files as they are when it is called.
-func readerOf(fs wal.FS) batchReader {
-	return func(each func([]byte)) error { return wal.Read(fs, each) }
+func readerOf(fs wal.RenamingFS) batchReader {
+	return func(each func([]byte)) error { return wal.ReadWithSpare(fs, each) }
 }
 
 // saved returns the table. boot is Config.Boot, and now is the reading of Config.Clock.

@@ -3,8 +3,8 @@ package tablefile
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
-	"path"
 	"path/filepath"
 	"slices"
 	"time"
@@ -29,8 +29,7 @@ type Home struct {
 func ownFiles(fs wal.FS) ([]string, error) {
 	names, err := fs.List()
 	names = slices.DeleteFunc(names, func(name string) bool {
-		isSegment, _ := path.Match(wal.Pattern, name)
-		return !isSegment && name != wal.MarkName
+		return !wal.IsSegment(name) && name != wal.MarkName
 	})
 	slices.Sort(names)
 	return names, err
@@ -45,7 +44,7 @@ func Exists(stateDir string) bool {
 // Open opens the table for a node in sync mode. clock is the boot clock.
 func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
 	files := dirIn(h.StateDir)
-	cfg := Config{FS: files, Dir: files.path, Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space}
+	cfg := Config{FS: files, Dir: files.path, Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space, Version: h.Store.StoredVersion}
 	err := h.Store.MarkTable()
 	if err != nil {
 		return nil, nil, h.explain(err)
@@ -71,6 +70,7 @@ func (h Home) Read() (*cluster.Saved, error) {
 		return nil, nil
 	}
 	files, l := dirIn(h.StateDir), new(loader)
+	defer files.closeDirectory()
 	log, err := openLog(files, l)
 	if err != nil {
 		return nil, h.explain(err)
@@ -79,7 +79,14 @@ func (h Home) Read() (*cluster.Saved, error) {
 }
 
 // Remove removes the files.
-func (h Home) Remove() error { return h.explain(removeAll(dirIn(h.StateDir))) }
+func (h Home) Remove() error {
+	files := dirIn(h.StateDir)
+	err := files.Remove(wal.SpareName)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return h.explain(err)
+	}
+	return h.explain(removeAll(files))
+}
 
 func (h Home) explain(err error) error {
 	where := filepath.Join(h.StateDir, DirName)
@@ -113,7 +120,7 @@ func Discard(stateDir string) (kept string, err error) {
 		return "", err
 	}
 	l := new(loader)
-	_ = wal.Read(files, l.add) // damage is a reason to discard the files
+	_ = wal.ReadWithSpare(files, l.add) // damage is a reason to discard the files
 	if errors.Is(l.check(), ErrLater) {
 		return "", fmt.Errorf("the lock table in %s can't be discarded: %w", files.path, ErrLater)
 	}

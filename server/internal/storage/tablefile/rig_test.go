@@ -16,12 +16,14 @@ import (
 
 // rig is a File with a table, a disk in memory and virtual time. The test is the member.
 type rig struct {
-	t      *testing.T
-	disk   *waltest.Disk
-	now    time.Duration
-	boot   uint64
-	volume int64 // 0: it doesn't tell its size
-	others int64 // what other programs take of it
+	t         *testing.T
+	disk      *waltest.Disk
+	now       time.Duration
+	boot      uint64
+	version   int   // in the epoch file
+	volume    int64 // 0: it doesn't tell its size
+	others    int64 // what other programs take of it
+	isCrowded bool  // other programs take all free space, whenever there is any
 
 	file   *File
 	shards [3]*locktable.Shard
@@ -42,8 +44,10 @@ func must(t *testing.T, err error) {
 }
 
 // newRig has an empty table that is stored.
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t, disk: waltest.New(), now: time.Hour, boot: 1, token: 1}
+func newRig(t *testing.T) *rig { return newRigAt(t, newNamesVersion) }
+
+func newRigAt(t *testing.T, version int) *rig {
+	r := &rig{t: t, disk: waltest.New(), now: time.Hour, boot: 1, version: version, token: 1}
 	r.start()
 	r.beginTerm(false)
 	r.settle()
@@ -70,8 +74,14 @@ func (r *rig) taken() (bytes int64) {
 func (r *rig) config() Config {
 	return Config{
 		FS: r.disk, Dir: "table", Logger: slog.New(slog.DiscardHandler), Boot: r.boot, Unit: 16,
-		Clock: func() time.Duration { return r.now },
-		Space: func() (free, size int64) { return max(0, r.volume-r.others-r.taken()), r.volume },
+		Version: func() int { return r.version },
+		Clock:   func() time.Duration { return r.now },
+		Space: func() (free, size int64) {
+			if r.isCrowded {
+				r.others = max(r.others, r.volume-r.taken())
+			}
+			return max(0, r.volume-r.others-r.taken()), r.volume
+		},
 	}
 }
 

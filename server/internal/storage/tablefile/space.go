@@ -1,9 +1,9 @@
 package tablefile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
@@ -18,8 +18,10 @@ const (
 
 	// margin is added to each estimate of the space for a snapshot. It is also the step in which space is reserved.
 	margin = 256
-	// mostReserved bounds the reserved space, because cutting that space off a file delays a flush.
-	mostReserved = 8192
+	// leastStep is the least by which a file grows or shrinks, unless a batch needs that.
+	leastStep = 4
+	// mostAhead bounds the space that the log's file keeps for the changes during a snapshot.
+	mostAhead = 8192
 	// leftFree is never reserved: the epoch file needs it.
 	leftFree = 64
 	// leastCapacity is what a node needs beside two and a half times its table. With less, the node is short of space.
@@ -74,124 +76,160 @@ func (t *tableSize) bytesOf(rows, finished int) int64 {
 
 // space is what a File knows of its volume.
 type space struct {
-	used       int64 // the bytes written since the last complete snapshot began
-	inSnapshot int64 // the bytes written since the latest snapshot began, complete or not
+	used int64 // the bytes written since the last complete snapshot began
 
 	measurement
 	sinceMeasured int64 // the bytes written since the measurement
 	locks         int   // in the table at the measurement
-	removed       wal.RemovedFiles
 }
 
 // measurement is the space of the files and their volume, beside the size of the table.
 type measurement struct {
 	wal.Space
-	table int64 // the estimated bytes of a snapshot
+	logFile, spareFile int64 // their sizes
+	table              int64 // the estimated bytes of a snapshot
+	isFull             bool  // the free space is too little to give both files their share
 }
 
-func (s *space) add(bytes int64, f flags) {
+func (s *space) add(bytes int64) {
 	s.used += bytes
-	s.inSnapshot += bytes
 	s.sinceMeasured += bytes
-	if f&ends != 0 {
-		s.used = s.inSnapshot
-	}
 }
 
 func (s *space) isOutdated(unit int64) bool { return s.sinceMeasured >= measureEvery*unit }
 
-// forSnapshot is the space for the next snapshot, and for the changes that are written during that snapshot.
-func (f *File) forSnapshot() int64 { return f.space.table*5/4 + margin*f.cfg.Unit }
+// outdate has the next Write measure the volume.
+func (s *space) outdate() { s.sinceMeasured = 1 << 62 }
 
-// writable is the space that the next batches can take.
-func (f *File) writable() int64 { return f.wal.Unused() + f.space.Free }
+// reserved is the size to which each of the two files grows ahead of time, so that no other program can take that space. It is
+// enough for a snapshot, for the changes during that snapshot, and for those during the next one.
+func (f *File) reserved() int64 { return f.space.table*5/4 + 2*margin*f.cfg.Unit }
 
-// snapshotFits asks for less space than forSnapshot. A snapshot is due when the space falls below forSnapshot, and must still fit then.
-func (f *File) snapshotFits() bool { return f.writable() >= f.space.table*9/8+leftFree*f.cfg.Unit }
+// share is the size that each of the two files must have, or be able to reach. It is more than reserved, so the node refuses
+// new locks while its snapshots still fit.
+func (f *File) share() int64 { return f.space.table*5/4 + (leastCapacity-leftFree)/2*f.cfg.Unit }
+
+// available is the free space that the files may take.
+func (f *File) available() int64 { return f.space.Free - leftFree*f.cfg.Unit }
+
+func (f *File) logSize() int64 { return f.wal.Used() + f.wal.Unused() }
+
+// availableToLog is the free space that the log's file may take. That file leaves the spare file what it needs, if that helps.
+func (f *File) availableToLog() int64 {
+	if !f.snapshotFits() {
+		return f.available()
+	}
+	spare := f.wal.Spare().Size()
+	besideShare := f.available() - max(0, f.share()-spare)
+	besideReserve := f.available() - max(0, f.reserved()-spare)
+	return max(0, besideShare, min(besideReserve, f.reserved()-f.logSize()))
+}
+
+func (f *File) snapshotFits() bool {
+	spare := f.wal.Spare()
+	return spare != nil && spare.Size()+f.space.Free >= f.space.table*9/8+leftFree*f.cfg.Unit
+}
 
 // wantsSnapshot reports whether a snapshot is due and fits. A snapshot is due if the files lack the present table, if the space
 // is running out and a snapshot would free some, or if the files have grown to several times the table's size.
 func (f *File) wantsSnapshot() bool {
 	c, s, unit := &f.composer, &f.space, f.cfg.Unit
-	if c.log == nil || c.rows != nil || f.written.endsSnapshot {
+	if c.log == nil || c.rows != nil || c.whole && f.upkeep.postponed {
 		return false
 	}
 	obsolete := s.used - s.table
-	tight := f.writable()+s.Removed < f.forSnapshot() && obsolete >= max(s.table/8, margin*unit/2)
+	tight := obsolete >= max(s.table/8, margin*unit/2) && f.wal.Unused()+f.availableToLog() < s.table/2+margin*unit
 	due := !c.whole || tight || obsolete >= max(leastChanges*unit, changesPerTable*s.table)
 	return due && f.snapshotFits()
 }
 
-// measure updates the sizes of the table and the volume. It returns errNoRoom if nothing more should be written.
-func (f *File) measure(now time.Duration) error {
-	s, table, unit := &f.space, f.composer.table, f.cfg.Unit
+// measure updates the sizes of the table and the volume. It returns an error if the files can only go on with a snapshot, and none fits.
+func (f *File) measure() error {
+	c, s := &f.composer, &f.space
 	locks, waiters, finished := 0, 0, 0
 	count := func(shard *locktable.Shard) {
 		locks += shard.Grants()
 		waiters += shard.Waiting()
 		finished += shard.Finished()
 	}
-	for i := range table.Shards() {
-		table.With(i, count)
+	for i := range c.table.Shards() {
+		c.table.With(i, count)
 	}
 	s.sinceMeasured, s.locks = 0, locks
-	s.table = f.composer.sizes.bytesOf(locks+waiters, finished)
+	s.table = c.sizes.bytesOf(locks+waiters, finished)
 	if f.wal != nil {
-		s.Log = f.wal.Size()
+		s.logFile, s.spareFile = f.logSize(), f.wal.Spare().Size()
+		s.Log = f.wal.Size() + s.spareFile
 	}
 	s.Free, s.Volume = f.cfg.Space()
 	if !s.Reported() {
 		s.Free = unlimited
 	}
-	s.Removed = s.removed.Measure(now, s.Log, s.Free)
 
 	f.stateMu.Lock()
-	needed := s.table*5/2 + leastCapacity*unit
+	defer f.stateMu.Unlock()
+	share := f.share()
 	if f.state.Short {
-		needed += needed / 16 // near the limit, the state would otherwise change with each lock
+		share += share / 16 // near the limit, the state would otherwise change with each lock
 	}
-	f.state.Short, f.measured = s.Capacity() < needed, s.measurement
-	f.stateMu.Unlock()
-	if f.isStuck() {
-		return errNoRoom
+	s.isFull = max(0, share-s.logFile)+max(0, share-s.spareFile) > f.available()
+	f.state.Short, f.measured = s.isFull || f.noSpare != nil, s.measurement
+	needsSnapshot := f.wal != nil && c.log != nil && c.rows == nil && !c.whole
+	if needsSnapshot && !f.snapshotFits() {
+		return cmp.Or(f.noSpare, errNoRoom)
 	}
 	return nil
 }
 
-// isStuck reports whether the files can only go on with a new snapshot, which doesn't fit. The writes then stop before
-// the volume is full, so that a snapshot fits once the table has shrunk.
-func (f *File) isStuck() bool {
-	c := &f.composer
-	if f.wal == nil || c.log == nil || c.rows != nil || f.written.endsSnapshot || f.space.Removed > 0 || f.snapshotFits() {
-		return false
-	}
-	return !c.whole || f.writable() < 2*leftFree*f.cfg.Unit
+// growingFile is the log's file or the spare file.
+type growingFile interface {
+	Unused() int64
+	Reserve(bytes int64) error
 }
 
-// reserve adds a step of unused space to the last file, until the next snapshot fits there. No other program can take that space.
-func (f *File) reserve() error {
-	s, unit := &f.space, f.cfg.Unit
-	step := min(margin*unit, s.Free-leftFree*unit)
-	wanted := min(f.forSnapshot()+margin*unit, mostReserved*unit)
-	if f.wal.Unused() >= wanted || step < 4*unit {
-		return nil
+// grow adds unused space to a file. It is no error if another program has just taken that space.
+func (f *File) grow(file growingFile, bytes int64) error {
+	before := file.Unused()
+	err := file.Reserve(bytes)
+	f.space.Free -= bytes
+	if file.Unused() == before {
+		f.space.Free = 0
 	}
-	s.Free -= step
-	return f.wal.Reserve(step)
+	return err
+}
+
+// reserve adds a step of unused space to the log's file if that is due, and reports whether the file has the needed space then.
+func (f *File) reserve(needed int64) (fits bool, err error) {
+	if f.wal.Used() == 0 {
+		return true, nil // an empty file grows only with its first batch
+	}
+	unit, unused := f.cfg.Unit, f.wal.Unused()
+	ahead := min(f.space.table/8+margin*unit, mostAhead*unit)
+	if unused >= max(needed, ahead) && f.logSize() >= f.reserved() {
+		return true, nil
+	}
+	step := min(max(margin*unit, needed-unused), f.availableToLog())
+	if step >= max(leastStep*unit, needed-unused) {
+		err = f.grow(f.wal, step)
+	}
+	return f.wal.Unused() >= needed, err
 }
 
 // Filler names what has taken most of the volume.
 func (f *File) Filler() string {
 	f.stateMu.Lock()
 	defer f.stateMu.Unlock()
+	if f.noSpare != nil {
+		return "other files"
+	}
 	return f.measured.Filler(ownContent)
 }
 
-func (m *measurement) problems(dir string, short bool) []string {
+func (m *measurement) problems(dir string) []string {
 	sizes := fmt.Sprintf("the lock table in %s takes %d MiB, and %d MiB are left for it; %s fill the volume of %d MiB",
 		dir, m.table>>20, m.Capacity()>>20, m.Filler(ownContent), m.Volume>>20)
 	switch {
-	case short:
+	case m.isFull:
 		return []string{wal.TooFull("another node", sizes)}
 	case m.table*7/2 > m.Capacity() || m.IsLow(m.Capacity()):
 		return []string{wal.FillingUp(sizes)}

@@ -46,6 +46,7 @@ func TestOnlyTheTimeWithACurrentTableCounts(t *testing.T) {
 func TestIdleNodeRarelyFlushes(t *testing.T) {
 	r := newRig(t)
 	r.file.cfg.Unit = 1 << 10
+	r.pass(2 * time.Second) // the spare file grows
 	before, size := r.state().Flushes, r.file.space.used
 	r.pass(10 * time.Minute)
 	if got := r.state().Flushes - before; got != 0 || r.file.space.used != size {

@@ -15,13 +15,20 @@ const (
 	upkeepEvery = time.Second
 	// flushClockEvery is how often the table's clock is flushed while locks are held and nothing changes.
 	flushClockEvery = 30 * time.Second
+
+	// newNamesVersion is the cluster version from which the files are named *.wal.
+	newNamesVersion = 5
 )
 
 // upkeep is the state of what a File does every second.
 type upkeep struct {
 	at        time.Duration // when it is due
 	flushedAt time.Duration // when the last flush began
+	choreAt   time.Duration // when the next chore of the spare file may be done
 	refusal   wal.RefusalWarning
+
+	// These attempts have failed since the last upkeep.
+	postponed, renamingRefused bool
 }
 
 // keepUp does the work of each second if that is due. tick asks for a batch even without changes, to store the time.
@@ -29,18 +36,21 @@ func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 	u := &f.upkeep
 	if now < u.at {
 		if f.isUsable() && f.space.isOutdated(f.cfg.Unit) {
-			return false, f.measure(now)
+			return false, f.measure()
 		}
 		return false, nil
 	}
-	u.at = now + upkeepEvery
+	u.at, u.postponed, u.renamingRefused = now+upkeepEvery, false, false
 	if f.wal == nil {
-		return false, f.reopen(now)
+		return false, f.reopen()
 	}
 	if f.broken != nil {
 		return false, nil
 	}
-	err = errors.Join(f.wal.Check(), f.wal.RemoveObsolete(), f.measure(now))
+	err = errors.Join(f.wal.Check(), f.wal.RemoveObsolete())
+	if err == nil {
+		err = f.prepareFiles()
+	}
 	if err != nil {
 		return false, err
 	}
@@ -53,9 +63,30 @@ func (f *File) keepUp(now time.Duration) (tick bool, err error) {
 	return running && (f.space.locks > 0 || c.note.Timed), nil
 }
 
-func (f *File) removeOlderFiles() error {
-	f.space.sinceMeasured = 1 << 62 // so that the next Write measures the volume
-	return f.wal.RemoveOlderFiles()
+// prepareFiles sees to it that the log has a spare file, and measures the volume.
+func (f *File) prepareFiles() error {
+	if f.hasOlderFiles {
+		err := f.retireOlderFiles()
+		if err != nil {
+			return err
+		}
+	}
+	f.openSpare()
+	return f.measure()
+}
+
+// renameFiles gives the files their new names as soon as no release that looks for the old ones can use the directory.
+func (f *File) renameFiles() error {
+	if f.upkeep.renamingRefused || f.cfg.Version == nil || f.cfg.Version() < newNamesVersion {
+		return nil
+	}
+	err := f.wal.UseNewNames()
+	if errors.Is(err, wal.ErrRefused) {
+		f.upkeep.renamingRefused = true
+		f.cfg.Logger.Warn("a file of the lock table can't be renamed: trying again", slog.Any("error", err))
+		return nil
+	}
+	return err
 }
 
 // fail closes the files until reopen. Their content is unknown after an error, and a second flush may succeed without having
@@ -76,7 +107,6 @@ func (f *File) fail(err error) {
 	case f.flushing:
 		f.broken = err // EndFlush closes the file
 	case f.wal != nil:
-		f.space.Log = f.wal.Size()
 		f.wal.Abandon()
 		f.wal = nil
 	}
@@ -91,8 +121,8 @@ func (f *File) noteRecovery() {
 }
 
 // reopen opens the files again after a failure. It removes damaged files, because the table is still in memory.
-func (f *File) reopen(now time.Duration) error {
-	err := f.measure(now)
+func (f *File) reopen() error {
+	err := f.measure()
 	if err != nil {
 		return err
 	}
@@ -109,12 +139,13 @@ func (f *File) reopen(now time.Duration) error {
 		return err
 	}
 	f.wal, f.composer.hadTable = log, l.table != nil
+	f.hasOlderFiles = l.tableIsInLast(log.BatchesOfLastFile())
 	if f.composer.log == nil { // the snapshot follows when the node has a current table
 		f.stateMu.Lock()
 		f.noteRecovery()
 		f.stateMu.Unlock()
 	}
-	return f.measure(now)
+	return f.prepareFiles()
 }
 
 // removeAll removes the oldest file first, and the mark last. After a crash in between, the remaining files either still
@@ -137,7 +168,12 @@ func removeAll(fs wal.FS) error {
 func (f *File) Problems() []string {
 	f.stateMu.Lock()
 	defer f.stateMu.Unlock()
-	all := f.measured.problems(f.cfg.Dir, f.state.Short)
+	all := f.measured.problems(f.cfg.Dir)
+	if f.noSpare != nil {
+		remedy := cmp.Or(access.StateDirAdvice(f.noSpare, f.cfg.Dir), "check the free inodes of its volume, and the limits on open files")
+		all = append(all, fmt.Sprintf("no file can be created for a snapshot of the lock table, so new locks are refused unless another node has space: %v; %s",
+			f.noSpare, remedy))
+	}
 	if f.failure != nil {
 		remedy := cmp.Or(access.StateDirAdvice(f.failure, f.cfg.Dir), "check the disk of "+f.cfg.Dir+", and its free space")
 		all = append(all, fmt.Sprintf("the lock table can't be stored: %v; %s", f.failure, remedy))

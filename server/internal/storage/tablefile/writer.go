@@ -72,6 +72,7 @@ func (w *Writer) Run(quit <-chan struct{}, progressed func()) {
 		w.cfg.Logger.Error("the lock table can't be closed", slog.Any("error", err))
 	}
 	_ = w.files.CloseMark() // a mark that is too old is true too
+	w.files.closeDirectory()
 }
 
 func (w *Writer) work(quit <-chan struct{}, progressed func()) {

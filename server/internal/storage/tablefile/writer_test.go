@@ -13,7 +13,7 @@ import (
 
 // slowFlushes has each flush of a segment wait while a value is in hold.
 type slowFlushes struct {
-	wal.FS
+	wal.RenamingFS
 	hold chan struct{}
 }
 
@@ -23,7 +23,7 @@ type slowFile struct {
 }
 
 func (s slowFlushes) Open(name string, size int64) (wal.File, error) {
-	file, err := s.FS.Open(name, size)
+	file, err := s.RenamingFS.Open(name, size)
 	return slowFile{file, s.hold}, err
 }
 

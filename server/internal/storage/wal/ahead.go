@@ -34,7 +34,7 @@ func (f *aheadFile) Write(b []byte) (int, error) {
 	// No batch reaches the end of the file. So if somebody cuts the file, its size stays wrong.
 	unused := s.unused - int64(length)
 	if unused < int64(len(filler)) {
-		if err := f.checkSize(); err != nil {
+		if err := s.noteSizeOf(f.file); err != nil {
 			return 0, err
 		}
 		unused = int64(len(filler))
@@ -50,11 +50,11 @@ func (f *aheadFile) Write(b []byte) (int, error) {
 	return length, nil
 }
 
-// checkSize comes before each change of the file's size, which would hide from Check that the file was cut.
-func (f *aheadFile) checkSize() error {
-	size, err := f.file.Size()
+// noteSizeOf comes before each change of the file's size, which would hide from Check that the file was cut.
+func (s *segment) noteSizeOf(file File) error {
+	size, err := file.Size()
 	if err == nil {
-		_ = f.segment.checkSize(size) // Check reports it
+		_ = s.checkSize(size) // Check reports it
 	}
 	return err
 }
@@ -67,13 +67,49 @@ func (f *aheadFile) Sync() error {
 
 // Close removes the unused space durably.
 func (f *aheadFile) Close() error {
-	s := f.segment
-	if f.unsure || s.unused == 0 {
+	if f.unsure {
 		return f.file.Close()
 	}
-	err := errors.Join(f.checkSize(), f.file.Truncate(s.size), f.file.Sync())
+	return errors.Join(f.cutUnused(), f.file.Close())
+}
+
+func (f *aheadFile) cutUnused() error {
+	s := f.segment
+	if s.unused == 0 {
+		return nil
+	}
+	err := errors.Join(s.noteSizeOf(f.file), f.file.Truncate(s.size), f.file.Sync())
 	s.unused = 0
-	return errors.Join(err, f.file.Close())
+	return err
+}
+
+// extend adds unused space to the file of a segment. If the disk is too full for that, the file stays as it was.
+func (l *Log) extend(file File, s *segment, bytes int64) error {
+	err := s.noteSizeOf(file)
+	if err != nil {
+		return err
+	}
+	end := s.size + s.unused
+	err = l.writeFiller(file, end, bytes)
+	if err == nil {
+		s.unused += bytes
+		return nil
+	}
+	cutErr := file.Truncate(end)
+	if cutErr != nil {
+		return errors.Join(err, cutErr)
+	}
+	return nil
+}
+
+// writeFiller writes unused space.
+func (l *Log) writeFiller(file File, offset, bytes int64) error {
+	skip := offset % int64(len(filler))
+	if int64(len(l.filler)) < skip+bytes {
+		l.filler = appendFiller(nil, 0, bytes+int64(len(filler)))
+	}
+	_, err := file.WriteAt(l.filler[skip:skip+bytes], offset)
+	return err
 }
 
 // appendFiller appends unused space for that offset of a file to a copy of b.

@@ -65,7 +65,7 @@ func (d *Dir) Open(name string, size int64) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := disk.Create(path, os.O_WRONLY, 0o600)
+	f, err := disk.CreateRenamable(path)
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,6 @@ package wal
 
 import (
 	"encoding/binary"
-	"errors"
-	"math"
 )
 
 // A log without indexes can write several batches before one sync. A power cut may then leave any of them incomplete,
@@ -34,18 +32,39 @@ func (l *Log) Unsynced() int64 { return l.size - l.synced }
 
 // Sync is a sync of the batches that were written before BeginSync.
 type Sync struct {
-	file File
-	end  int64
+	file, spare File // nil: that file needs no sync
+	end         int64
 }
 
-// BeginSync prepares a sync. Until EndSync, the log may only be written to, checked and given unused space.
-func (l *Log) BeginSync() Sync { return Sync{l.file.file, l.size} }
+// BeginSync prepares a sync, which includes the spare file if withSpare is true. Until EndSync, the log and its spare
+// file may only be written to, checked, resized and renamed by UseNewNames.
+func (l *Log) BeginSync(withSpare bool) Sync {
+	s := Sync{end: l.size}
+	if l.Unsynced() > 0 {
+		s.file = l.file.file
+	}
+	if withSpare {
+		s.spare, l.spare.unsynced = l.spare.file, 0
+	}
+	return s
+}
 
 // Wait returns when the batches are on the disk. Another goroutine may use the log meanwhile.
-func (s Sync) Wait() error { return s.file.Sync() }
+func (s Sync) Wait() (err error) {
+	if s.file != nil {
+		err = s.file.Sync()
+	}
+	if err == nil && s.spare != nil {
+		err = s.spare.Sync()
+	}
+	return err
+}
 
 // EndSync follows a Wait that has succeeded.
 func (l *Log) EndSync(s Sync) error {
+	if s.file == nil {
+		return nil
+	}
 	l.synced = s.end
 	l.file.unsure = l.Unsynced() > 0
 	return l.setMark(position{l.last().number, uint64(s.end)})
@@ -56,7 +75,7 @@ func (l *Log) SyncNow() error {
 	if l.Unsynced() == 0 {
 		return nil
 	}
-	s := l.BeginSync()
+	s := l.BeginSync(false)
 	err := s.Wait()
 	if err != nil {
 		return err
@@ -64,47 +83,16 @@ func (l *Log) SyncNow() error {
 	return l.EndSync(s)
 }
 
-// BeginFile has the next batch begin a segment.
-func (l *Log) BeginFile() error {
-	if l.size == 0 {
-		return nil
-	}
-	err := l.SyncNow()
-	if err != nil {
-		return err
-	}
-	return l.beginSegment()
-}
-
-// RemoveOlderFiles gives up all segments but the last one.
-func (l *Log) RemoveOlderFiles() error { return l.removeUpTo(math.MaxUint64) }
+// Used is the length of the batches in the last file.
+func (l *Log) Used() int64 { return l.size }
 
 // Unused is how many bytes were written ahead.
 func (l *Log) Unused() int64 { return l.last().unused }
 
 // Reserve writes more space ahead. If the disk is too full for that, the log stays as it was.
 func (l *Log) Reserve(bytes int64) error {
-	s, file := l.last(), l.file.file
-	if s.size == 0 {
+	if l.size == 0 {
 		return nil // a log with nothing but unused space would not be empty
 	}
-	err := l.file.checkSize()
-	if err != nil {
-		return err
-	}
-	end := s.size + s.unused
-	skip := end % int64(len(filler))
-	if int64(len(l.filler)) < skip+bytes {
-		l.filler = appendFiller(nil, 0, bytes+int64(len(filler)))
-	}
-	_, err = file.WriteAt(l.filler[skip:skip+bytes], end)
-	if err == nil {
-		s.unused += bytes
-		return nil
-	}
-	cutErr := file.Truncate(end)
-	if cutErr != nil {
-		return errors.Join(err, cutErr)
-	}
-	return nil
+	return l.extend(l.file.file, l.last(), bytes)
 }

@@ -18,7 +18,7 @@ func TestHoleBeforeAWholeBatch(t *testing.T) {
 		must(t, l.Write([]byte("one")))
 		must(t, l.SyncNow())
 		must(t, l.Write([]byte("two")))
-		sync := l.BeginSync()
+		sync := l.BeginSync(false)
 		must(t, l.Write([]byte("three")))
 		if synced {
 			must(t, sync.Wait())

@@ -61,6 +61,15 @@ var ErrEmpty = errors.New("its files are missing or empty")
 // Whenever a batch does not fit into the last file, that file grows by ahead bytes more. It loses its unused space
 // when it is closed.
 func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*Log, error) {
+	return open(disk, nil, ahead, each, accept)
+}
+
+// OpenWithSpare is Open for a log that begins its segments in a [Spare]. Such a log keeps its unused space from one Open to the next.
+func OpenWithSpare(disk RenamingFS, each func(batch []byte), accept func() error) (*Log, error) {
+	return open(disk, disk, 0, each, accept)
+}
+
+func open(disk FS, renamer RenamingFS, ahead int64, each func(batch []byte), accept func() error) (*Log, error) {
 	mark, err := disk.Read(MarkName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -73,6 +82,7 @@ func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*
 		err = disk.DropCache(l.last().name())
 	}
 	if err == nil {
+		l.renamer = renamer
 		err = l.read(each)
 	}
 	if err != nil {
@@ -117,10 +127,10 @@ func (l *Log) setMark(to position) error {
 	return l.fs.SyncFile(MarkName)
 }
 
-// Size is the length of all files.
+// Size is the length of all segments.
 func (l *Log) Size() (bytes int64) {
 	for _, s := range l.obsolete {
-		bytes += s.size
+		bytes += s.size + s.unused
 	}
 	for _, s := range l.segments {
 		bytes += s.size + s.unused

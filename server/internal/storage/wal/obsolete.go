@@ -7,12 +7,12 @@ import (
 	"log/slog"
 )
 
-// ErrRefused says that the system has not removed a file. On Windows, a virus scanner or a backup program causes that
+// ErrRefused says that the system has not removed or renamed a file. On Windows, a virus scanner or a backup program causes that
 // for as long as it has the file open.
-var ErrRefused = errors.New("the removal was refused")
+var ErrRefused = errors.New("the system has refused it")
 
-// refused wraps the error of a removal that has changed nothing.
-func refused(err error) error {
+// Refused wraps the error of a removal or a renaming that has changed nothing.
+func Refused(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

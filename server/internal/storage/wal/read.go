@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -51,6 +50,19 @@ func Read(fs FS, each func(batch []byte)) error {
 	return l.read(each)
 }
 
+// ReadWithSpare is Read for a log with a spare file.
+func ReadWithSpare(fs RenamingFS, each func(batch []byte)) error {
+	l, err := list(fs)
+	if err != nil {
+		return err
+	}
+	l.renamer = fs
+	return l.read(each)
+}
+
+// BatchesOfLastFile returns how many of the batches that Open has read are in the last segment.
+func (l *Log) BatchesOfLastFile() int { return l.last().batches }
+
 // From calls take with the data of the batches in order, until it returns false. The first of them is the
 // first batch with that index or a higher one, or one shortly before. Damage is a *CorruptError.
 func (l *Log) From(index uint64, take func(batch []byte) (more bool)) error {
@@ -89,8 +101,8 @@ func list(fs FS) (*Log, error) {
 	}
 	l := &Log{fs: fs}
 	for _, name := range names {
-		s := new(segment)
-		if _, err := fmt.Sscanf(name, "%016x.log", &s.number); err == nil && s.name() == name {
+		s := segmentNamed(name)
+		if s != nil {
 			l.segments = append(l.segments, s)
 		}
 	}
@@ -113,7 +125,11 @@ func (l *Log) read(each func(batch []byte)) error {
 			return err
 		}
 		l.size, l.truncated = s.size, used(rest, s.size)
-		switch last := s == l.last(); {
+		last := s == l.last()
+		keepsUnused := l.truncated == 0 && s.size > 0 && l.renamer != nil && (last || l.mayEndUnused(s))
+		switch {
+		case keepsUnused:
+			s.unused = int64(len(rest))
 		case len(rest) > 0 && (!last || s.batchAfter(rest, l.truncated)):
 			return &CorruptError{s.name(), int(s.size), "a checksum is wrong, and this is not the end of the log"}
 		case s.size == 0 && last && i == 0 && s.number > 0:
@@ -132,6 +148,7 @@ func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err
 	var synced int64
 	s.size, err = s.scan(file, 0, size, func(offset int64, whole []byte) bool {
 		s.note(offset, binary.LittleEndian.Uint64(whole[8:]))
+		s.batches++
 		synced = syncedBefore(offset, whole)
 		each(whole[headerLen:])
 		return true

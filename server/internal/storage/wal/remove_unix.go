@@ -16,11 +16,11 @@ import (
 func (d *Dir) Remove(name string) error {
 	f, err := disk.OpenFile(d.Path(name), os.O_WRONLY, 0)
 	if err != nil {
-		return refused(err)
+		return Refused(err)
 	}
 	err = disk.Remove(f.Name())
 	if err != nil {
-		return errors.Join(refused(err), f.Close())
+		return errors.Join(Refused(err), f.Close())
 	}
 	// Without the sync, a crash could bring the file back after it has lost its end.
 	err = disk.SyncDir(filepath.Dir(f.Name()))

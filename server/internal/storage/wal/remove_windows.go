@@ -11,7 +11,7 @@ func (d *Dir) Remove(name string) error {
 	path := d.Path(name)
 	err := disk.Remove(path)
 	if err != nil {
-		return refused(err)
+		return Refused(err)
 	}
 	return disk.SyncDir(filepath.Dir(path))
 }

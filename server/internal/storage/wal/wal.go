@@ -18,6 +18,8 @@
 //   - mark.go: notices a lost end
 //   - ahead.go: writes space ahead, which makes syncs cheap
 //   - lazy.go: writes several batches before one sync
+//   - spare.go: prepares the next segment in a file that is reused
+//   - names.go: the names of the segments
 //   - obsolete.go: removes the segments that are no longer needed, and warns if that is refused
 //
 // The Raft log and the stored table also share the upkeep of their files:
@@ -38,9 +40,6 @@ import (
 
 // MaxBatch is the greatest length of a batch's data.
 const MaxBatch = 64 << 20
-
-// Pattern matches the names of a log's files, as in [path.Match].
-const Pattern = "????????????????.log"
 
 const headerLen = 4 + 4 + 8
 
@@ -68,6 +67,13 @@ type FS interface {
 	Remove(name string) error
 	// Sync makes the creation of files durable.
 	Sync() error
+}
+
+// RenamingFS is the FS of a log with a [Spare].
+type RenamingFS interface {
+	FS
+	// Rename renames a file, which may be open. Sync makes that durable. Rename returns ErrRefused if the file stays as it was.
+	Rename(from, to string) error
 }
 
 // File is a file that is written at offsets.
@@ -107,6 +113,11 @@ type Log struct {
 	obsolete []*segment // before segments, and still on the disk
 	refusal  error      // of the removal of the first of them
 
+	// These are for a log that OpenWithSpare has opened.
+	renamer  RenamingFS
+	spare    *Spare
+	previous File // of the segment before the last one, between Switch and RetireOlderFiles
+
 	mark    position
 	markBuf [20]byte
 	filler  []byte // for Reserve
@@ -122,16 +133,17 @@ type segment struct {
 	unused int64         // the space behind them
 	damage *CorruptError // what a write has noticed
 
+	hasNewName bool
+	batches    int // how many Open has read
+
 	checkpoints []checkpoint // see Log.From
 	place       [16]byte     // for checksum, which would allocate it
 }
 
-func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
-
 // open opens the last segment, and removes an incomplete batch.
 func (l *Log) open() (err error) {
 	l.lastWrite, l.synced = nil, l.size
-	if l.file, err = l.openFile(l.last(), l.size); err != nil {
+	if l.file, err = l.openFile(l.last(), l.size+l.last().unused); err != nil {
 		return err
 	}
 	return errors.Join(l.file.Sync(), l.fs.Sync())
@@ -167,20 +179,29 @@ func (l *Log) write(index uint64, data []byte) error {
 	return l.file.Sync()
 }
 
-// put writes a batch without a sync.
-func (l *Log) put(index uint64, data []byte) error {
+// frame returns the next batch of a segment with its header. The result is valid until the next call.
+func (l *Log) frame(s *segment, index uint64, data []byte) ([]byte, error) {
 	if len(data) == 0 || len(data) > MaxBatch {
-		return fmt.Errorf("a batch of %d bytes: want 1 to %d", len(data), MaxBatch)
+		return nil, fmt.Errorf("a batch of %d bytes: want 1 to %d", len(data), MaxBatch)
 	}
-	s := l.last()
-	s.note(l.size, index)
+	s.note(s.size, index)
 	b := binary.LittleEndian.AppendUint32(l.buf[:0], uint32(len(data)))
 	b = append(b, 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint64(b, index)
-	binary.LittleEndian.PutUint32(b[4:], s.checksum(l.size, b[8:], data))
+	binary.LittleEndian.PutUint32(b[4:], s.checksum(s.size, b[8:], data))
 	b = append(b, data...)
 	if l.buf = b; cap(b) > 1<<20 {
 		l.buf = nil
+	}
+	return b, nil
+}
+
+// put writes a batch without a sync.
+func (l *Log) put(index uint64, data []byte) error {
+	s := l.last()
+	b, err := l.frame(s, index, data)
+	if err != nil {
+		return err
 	}
 	if _, err := l.file.Write(b); err != nil {
 		return err
@@ -210,7 +231,7 @@ func (l *Log) beginSegment() error {
 	if err := l.file.Close(); err != nil {
 		return err
 	}
-	next := &segment{number: l.last().number + 1}
+	next := &segment{number: l.last().number + 1, hasNewName: l.last().hasNewName}
 	file, err := l.openFile(next, 0)
 	if err != nil {
 		return err
@@ -219,13 +240,24 @@ func (l *Log) beginSegment() error {
 	return l.fs.Sync()
 }
 
-// Abandon closes the file after an error, and writes nothing.
-func (l *Log) Abandon() { _ = l.file.file.Close() }
-
-// Close closes the file, and syncs the mark.
-func (l *Log) Close() error {
-	if l.mark == (position{}) {
-		return l.file.Close()
+// Abandon closes the files after an error, and writes nothing.
+func (l *Log) Abandon() {
+	l.CloseSpare()
+	_ = l.file.file.Close()
+	if l.previous != nil {
+		_ = l.previous.Close()
 	}
-	return errors.Join(l.file.Close(), l.fs.SyncFile(MarkName))
+}
+
+// Close closes the files, and syncs the mark. Only a log with a spare file keeps its unused space.
+func (l *Log) Close() error {
+	l.CloseSpare()
+	closeFile := l.file.Close
+	if l.renamer != nil {
+		closeFile = l.file.file.Close
+	}
+	if l.mark == (position{}) {
+		return closeFile()
+	}
+	return errors.Join(closeFile(), l.fs.SyncFile(MarkName))
 }

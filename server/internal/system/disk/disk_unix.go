@@ -33,13 +33,9 @@ func lockDir(dir string) (locked *os.File, err error) {
 }
 
 func syncDir(dir string) error {
-	d, err := openDir(dir)
+	d, err := OpenDirectory(dir)
 	if err != nil {
 		return err
 	}
-	err = d.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EBADF) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
+	return errors.Join(d.Sync(), d.Close())
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
@@ -16,13 +17,17 @@ type Disk struct {
 	files  map[string]*file // as a process sees them
 	stable map[string]*file // the synced directory
 
+	renamed []renaming // since that sync
+
 	// Fail, if not nil, is called by every write and sync. If it returns an error, that is the
 	// result: the data may be on the disk or not.
 	Fail func() error
 	// Forget turns every sync into one that does nothing.
 	Forget bool
-	// Pinned is the name of a file whose removal is refused.
+	// Pinned is the name of a file whose removal and renaming are refused.
 	Pinned string
+	// NoNewFiles has the creation of a file fail, as without inodes.
+	NoNewFiles bool
 	// Reorder lets a later write reach the disk before an earlier one, unless a sync came between them.
 	Reorder bool
 	// Phantoms has a failed sync lose the new data for good, as on the ext4 of Linux 6.12. That data can be read, written again and
@@ -87,6 +92,7 @@ func (d *Disk) Put(name string, data []byte) {
 // Crash is a loss of power. Of the data that was not synced a part has reached the disk: a
 // beginning, which may be followed by zeros or garbage. So have some changes of the directory.
 func (d *Disk) Crash(rng *rand.Rand) {
+	d.settleRenamings(rng)
 	for _, name := range slices.Sorted(maps.Keys(d.files)) {
 		if d.stable[name] == nil && rng.IntN(2) == 0 {
 			d.stable[name] = d.files[name]
@@ -133,6 +139,9 @@ func (d *Disk) Read(name string) ([]byte, error) {
 
 // Open implements wal.FS.
 func (d *Disk) Open(name string, size int64) (wal.File, error) {
+	if d.files[name] == nil && d.NoNewFiles {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: syscall.ENOSPC}
+	}
 	if d.files[name] == nil {
 		d.files[name] = &file{d: d}
 	}
@@ -195,11 +204,49 @@ func (d *Disk) Remove(name string) error {
 	return d.fail()
 }
 
+// Rename implements wal.RenamingFS.
+func (d *Disk) Rename(from, to string) error {
+	f := d.files[from]
+	switch {
+	case f == nil:
+		return fmt.Errorf("%s: %w", from, fs.ErrNotExist)
+	case from == d.Pinned:
+		return wal.ErrRefused
+	}
+	d.renamed = append(d.renamed, renaming{from, to, f})
+	delete(d.files, from)
+	d.files[to] = f
+	return d.fail()
+}
+
+// renaming is a call of Rename.
+type renaming struct {
+	from, to string
+	file     *file
+}
+
+// settleRenamings is a loss of power for the renamings: the first ones have reached the disk, each as a whole.
+func (d *Disk) settleRenamings(rng *rand.Rand) {
+	if len(d.renamed) == 0 {
+		return
+	}
+	kept := rng.IntN(len(d.renamed) + 1)
+	for _, r := range d.renamed[:kept] {
+		delete(d.stable, r.from)
+		d.stable[r.to] = r.file
+	}
+	for _, r := range slices.Backward(d.renamed[kept:]) {
+		delete(d.files, r.to)
+		d.files[r.from] = r.file
+	}
+	d.renamed = nil
+}
+
 // Sync implements wal.FS.
 func (d *Disk) Sync() error {
 	err := d.fail()
 	if err == nil && !d.Forget {
-		d.stable = maps.Clone(d.files)
+		d.stable, d.renamed = maps.Clone(d.files), nil
 	}
 	return err
 }
