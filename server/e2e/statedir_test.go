@@ -3,11 +3,15 @@ package e2e
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // listedFiles returns the names in the first column of a section's table.
@@ -51,5 +55,32 @@ func TestTheManualListsTheFilesOfTheStateDirectory(t *testing.T) {
 		check()
 		repair(t, 0, "", "--discard-log", "--state-dir="+dir)
 		check()
+	}
+}
+
+// A clone of a project would skip the jobs whose records were committed with it.
+func TestTheDefaultStateDirectoryStaysOutOfGit(t *testing.T) {
+	t.Parallel()
+	project := t.TempDir()
+	ignore := filepath.Join(project, "stile-state", ".gitignore")
+	run := func() (logged string) {
+		cmd := exec.Command(stiled, "--listen=127.0.0.1:0", "--admin=off")
+		cmd.Dir, cmd.Env = project, rig.Environ()
+		p := launch(t, cmd)
+		p.waitFor("stiled serves")
+		p.kill()
+		text, err := os.ReadFile(ignore)
+		if err != nil || !strings.HasSuffix(string(text), "\n*\n") {
+			t.Errorf("the .gitignore is %q, %v", text, err)
+		}
+		return p.stderr()
+	}
+	isNew := regexp.MustCompile(`begins without locks" dir=\S+stile-state`)
+	if logged := run(); !isNew.MatchString(logged) {
+		t.Errorf("the first start has logged:\n%s", logged)
+	}
+	must(t, os.Remove(ignore)) // as in a directory of an earlier release
+	if logged := run(); isNew.MatchString(logged) {
+		t.Errorf("the second start has logged:\n%s", logged)
 	}
 }

@@ -3,6 +3,7 @@
 // (signals, limits, the service manager), so that stiled and a test can both run it.
 //
 //   - service.go: the ports, and the start and the end of the whole
+//   - statedir.go: opening the state directory
 //   - start.go, table.go, quorumlog.go: opening the files that the node's mode needs, and refusing those of another mode
 //   - version.go: the cluster versions that the settings allow
 //   - runtime.go: joining package node with the loop of package clusterloop
@@ -84,7 +85,7 @@ func (s *Service) start(host Host) error {
 	if l != nil {
 		s.atClose(func() { _ = host.Listener.Close() })
 	}
-	store, err := fencing.OpenStore(cfg.StateDir)
+	store, err := s.openStateDir()
 	if err != nil {
 		return err
 	}

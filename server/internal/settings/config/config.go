@@ -127,6 +127,8 @@ type Config struct {
 	TrustedProxies []netip.Prefix `kong:"-"`
 	// Self is the index of this node in PeerList; -1 without peers.
 	Self int `kong:"-"`
+	// DefaultStateDir says that no setting names StateDir.
+	DefaultStateDir bool `kong:"-"`
 	// Environment has the names of the variables in effect.
 	Environment []string `kong:"-"`
 	// Warnings to log at the start.
@@ -269,7 +271,8 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	if !isGiven("admin-require-secret") {
 		c.AdminRequireSecret = c.authenticatesClients()
 	}
-	if err := c.check(isGiven("state-dir")); err != nil {
+	c.DefaultStateDir = !isGiven("state-dir")
+	if err := c.check(); err != nil {
 		return nil, from.explain(explainOff(parser.Model, err))
 	}
 	counts, warnings := from.environment(parser.Model)
@@ -281,7 +284,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 }
 
 // check validates the values, and reads the files that they name.
-func (c *Config) check(hasStateDir bool) error {
+func (c *Config) check() error {
 	listen, err := address("--listen", c.Listen)
 	if err != nil {
 		return err
@@ -354,7 +357,7 @@ func (c *Config) check(hasStateDir bool) error {
 		return err
 	}
 	exposed := c.exposedAddress(listen, forward, web, admin)
-	err = cmp.Or(c.checkEncrypted(exposed), c.checkStateDir(exposed, hasStateDir))
+	err = cmp.Or(c.checkEncrypted(exposed), c.checkStateDir(exposed))
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &Config{
-		Listen: "127.0.0.1:5625", Admin: "127.0.0.1:5626", StateDir: dir,
+		Listen: "127.0.0.1:5625", Admin: "127.0.0.1:5626", StateDir: dir, DefaultStateDir: true,
 		DefaultLease: 30 * time.Second, MaxLease: 24 * time.Hour, ReattachGrace: time.Second,
 		StopTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute, HelloTimeout: time.Minute, HandshakeTimeout: 10 * time.Second,
 		MaxWrongSecrets: 100, MaxHeld: 10_000_000,
@@ -191,7 +191,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "Durability", "PeerList", "TrustedProxies", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "Durability", "PeerList", "TrustedProxies", "Self", "DefaultStateDir", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
 			continue
 		}
 		if !ok {

@@ -81,8 +81,8 @@ func (c *Config) checkPaths(app *kong.Application, placeholder string) error {
 
 // checkStateDir refuses the default state directory for a node that other machines can reach. Started from
 // another working directory, the node would not find its locks, and would grant them again. It needs an absolute StateDir.
-func (c *Config) checkStateDir(exposed string, isGiven bool) error {
-	if exposed == "" || isGiven {
+func (c *Config) checkStateDir(exposed string) error {
+	if exposed == "" || !c.DefaultStateDir {
 		return nil
 	}
 	return fmt.Errorf("%s is reachable from other machines, and the default state directory depends on the working directory: "+
