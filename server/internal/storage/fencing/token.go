@@ -11,7 +11,8 @@
 //   - nextepoch.go: how the next epoch follows from the highest known one and the clock
 //   - store.go: the file with the highest one
 //   - epochfile.go: the format of that file
-//   - tablemark.go: the sign that no release without a stored table has run
+//   - dirlock.go: keeping a second process out of the state directory
+//   - tablemark.go: the mark that a rollback needs
 package fencing
 
 import "sync/atomic"
