@@ -18,6 +18,7 @@
 //   - stored_test.go: what the default mode keeps, and for which peers a node waits
 //   - comeback_linux_test.go: an active node that restarts beside a dead peer
 //   - tablefiles_test.go: a stored table that is damaged, or of another mode
+//   - toquorum_test.go: the change from sync mode to quorum mode, with its locks
 //   - fulldisk_linux_test.go: the default mode on a small or full volume
 //   - faultydisk_linux_test.go, diskfaults_linux_test.go: disks that fail, hang or lack features
 //   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data

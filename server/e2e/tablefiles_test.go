@@ -94,7 +94,7 @@ func TestChangeToQuorumIsRefusedWhileLocksAreStored(t *testing.T) {
 	n := start(t)
 	token := n.dial().acquire("lock", "3600")
 	n.kill()
-	refusesToStart(t, stiled, n.dir, 2, quorum, "--discard-log")
+	refusesToStart(t, stiled, n.dir, 2, quorum, "--force-new-cluster", "--discard-log")
 
 	n = startIn(t, n.dir)
 	n.dial().release("lock", token)

@@ -49,7 +49,11 @@ func repair(cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer store.Close()
-	if cfg.DiscardLog && tablefile.Exists(cfg.StateDir) && !raftlog.Exists(cfg.StateDir) {
+	isOfSyncMode := tablefile.Exists(cfg.StateDir) && !raftlog.Exists(cfg.StateDir)
+	if isOfSyncMode && !cfg.DiscardLog {
+		return beginLogWithTable(cfg.StateDir, store)
+	}
+	if isOfSyncMode {
 		kept, err := tablefile.Discard(cfg.StateDir)
 		return fmt.Sprintf(discardedTable, kept), access.InStateDir(err, cfg.StateDir)
 	}

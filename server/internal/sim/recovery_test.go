@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +10,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/quorum"
+	"github.com/stile-lock/stile/server/internal/core/replication"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
@@ -23,6 +26,63 @@ func (n *node) forceNewCluster() error {
 		return err
 	}
 	return log.Append(0, batch)
+}
+
+// storedTable returns the table of a process as --force-new-cluster would read it from the files of sync mode.
+func (p *process) storedTable() quorum.StoredTable {
+	locks := locktable.New(locktable.Config{MaxFinished: 1 << 16, MaxWaitersPerKey: 1, RememberFinished: rememberFinished})
+	locks.Follow(0)
+	source := replication.NewSource(p.Shards(), p.With, nil, p.Now, (*locktable.Shard).Snapshot)
+	for more := true; more; {
+		var rows []byte
+		rows, _, more = source.Rows(math.MaxInt, nil)
+		for len(rows) > 0 {
+			var rec replication.Record
+			var err error
+			rows, err = replication.DecodeRecord(rows, &rec)
+			p.n.must(err)
+			locks.Apply(0, &rec.Change)
+		}
+	}
+	return quorum.StoredTable{Locks: locks, Epoch: p.n.disk.epoch, Version: p.member.Version()}
+}
+
+// A log that begins with a table founds a cluster, also if all nodes lose power meanwhile, and if the command is repeated.
+func TestClusterFromATable(t *testing.T) {
+	for seed := range uint64(30) {
+		w := startCluster(t, seed, 3, majority, func(p *plan) { p.tail = 256 << (seed % 7) })
+		keys, last := 1+w.rng.IntN(30), uint64(0)
+		for i := range keys {
+			last = w.try(fmt.Sprint("k", i))
+		}
+		table, image := w.active().proc.storedTable(), w.active().proc.image()
+		founder := w.nodes[w.rng.IntN(len(w.nodes))]
+		for _, n := range w.nodes {
+			n.powerOff()
+			n.disk.files = waltest.New()
+			w.restart(n, 0)
+		}
+		log, _ := founder.openLog()
+		for index, batch := range quorum.LogOf(table, quorum.NewID(uint8(founder.id), w.rng.Uint64())) {
+			founder.must(log.Append(index, batch))
+			w.originals[entryID{index, 1}] = original{image, false} // for checkRestored
+		}
+		if seed%2 == 0 {
+			founder.must(founder.forceNewCluster())
+		}
+		w.run(w.between(0, 400*time.Millisecond))
+		w.faultAllDown()
+		w.recover()
+		founder.powerOff()
+		for i := range keys {
+			if w.try(fmt.Sprint("k", i)) != 0 {
+				t.Fatalf("seed %d: lock %d is lost", seed, i)
+			}
+		}
+		if token := w.try("new"); token <= last {
+			t.Fatalf("seed %d: token %d after %d", seed, token, last)
+		}
+	}
 }
 
 // One survivor founds a new cluster with its locks, also if all nodes lose power meanwhile. Its log

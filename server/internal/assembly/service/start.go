@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/storage/audit"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
+	"github.com/stile-lock/stile/server/internal/storage/raftlog"
 	"github.com/stile-lock/stile/server/internal/storage/tablefile"
 	"github.com/stile-lock/stile/server/internal/system/access"
 )
@@ -47,11 +48,12 @@ func (s *Service) startRuntime(store *fencing.Store, addr net.Addr, host Host) e
 func (s *Service) startWithFiles(lc clusterloop.Config, memory int64) error {
 	cfg := s.cfg
 	home := tablefile.Home{StateDir: cfg.StateDir, Store: lc.Store, Logger: s.log}
-	if cfg.Durability != contract.Quorum {
-		err := refuseRaftLog(cfg.StateDir)
-		if err != nil {
-			return err
-		}
+	if cfg.Durability == contract.Quorum {
+		return s.startInQuorumMode(lc, home, memory)
+	}
+	err := refuseRaftLog(cfg.StateDir)
+	if err != nil {
+		return err
 	}
 	if cfg.Durability == contract.Disk {
 		table, saved, err := home.Open(clusterloop.BootClock)
@@ -64,20 +66,31 @@ func (s *Service) startWithFiles(lc clusterloop.Config, memory int64) error {
 	if err != nil {
 		return err
 	}
-	if cfg.Durability == contract.Quorum {
-		log, err := openQuorumLog(cfg, s.log)
-		if err != nil {
-			return err
-		}
-		driver := &clusterloop.Quorum{Log: log}
-		s.logStatus = driver.LogStatus
-		return s.startNode(lc, driver, memory)
-	}
 	err = s.startNode(lc, &clusterloop.Priority{Saved: saved}, memory)
 	if err != nil || saved == nil {
 		return err
 	}
 	return home.Remove() // the locks are in memory now
+}
+
+func (s *Service) startInQuorumMode(lc clusterloop.Config, home tablefile.Home, memory int64) error {
+	if !raftlog.Exists(home.StateDir) {
+		_, err := s.readOldTable(home)
+		if err != nil {
+			return err
+		}
+	}
+	log, err := openQuorumLog(s.cfg, s.log)
+	if err != nil {
+		return err
+	}
+	err = s.setAsideOlderTable() // only now is the log surely readable, and on the disk
+	if err != nil {
+		return err
+	}
+	driver := &clusterloop.Quorum{Log: log}
+	s.logStatus = driver.LogStatus
+	return s.startNode(lc, driver, memory)
 }
 
 // awaitActive returns when a node without peers is active, which takes a saved epoch.

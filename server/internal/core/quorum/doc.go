@@ -40,6 +40,7 @@
 //
 //   - storage.go, stall.go: the log on the disk; disks that hang
 //   - recovery.go: restored disks, and clusters that have lost their majority
+//   - fromtable.go: a log that begins with the table of sync mode
 //   - lostend.go: a log that has lost its end
 //   - lostfiles.go, rewrite.go: files that were removed or cut; how the log is written again
 //   - snapshot.go, room.go: snapshots of the table within the log; how often the room on the disk needs one

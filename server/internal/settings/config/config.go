@@ -100,7 +100,7 @@ type Config struct {
 	LogFormat string `default:"text" enum:"text,json" help:"Format of log lines: text or json. Default: ${default}."`
 
 	DiscardLog      bool `env:"-" xor:"repair" help:"Move the stored locks of this stopped node aside, and exit. The node then gets the locks from the other nodes, in quorum mode as a new member."`
-	ForceNewCluster bool `env:"-" xor:"repair" help:"In quorum mode, recover from the permanent loss of a majority: prepare this stopped node to form a new cluster with its locks at its next start, and exit. Changes that the node has not received are lost."`
+	ForceNewCluster bool `env:"-" xor:"repair" help:"Prepare this stopped node to form a new cluster in quorum mode with its locks, and exit. Use it to leave sync mode, or after the permanent loss of a majority. Changes that the node has not received are lost."`
 
 	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Run a check and exit. Without a value, or with config, validate the settings, secrets, certificates and accounts, without opening a port or writing a file. The other values ask the node that runs on this machine with the same --admin: healthz passes if the process responds, readyz if the node serves or redirects clients, and active if the node serves clients itself. The exit status is 0 if the check passes, and 1 if the running node fails it."`
 	Version bool   `env:"-" help:"Print the version and exit."`

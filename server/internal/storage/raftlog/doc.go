@@ -10,4 +10,5 @@
 //   - lostfiles.go: files that are removed or cut while the node runs
 //   - diskspace.go: watching the free space
 //   - discardlog.go, forcenewcluster.go: the two repairs of a stopped node
+//   - fromtable.go: beginning a log with the table of sync mode
 package raftlog

@@ -100,16 +100,17 @@ func (h Home) explain(err error) error {
 	return access.InStateDir(fmt.Errorf("the lock table in %s can't be opened: %w", where, err), h.StateDir)
 }
 
-// CountLocks returns how many locks, permits and records a table has.
-func CountLocks(saved *cluster.Saved) (int, error) {
-	table := locktable.New(locktable.Config{MaxFinished: 1, MaxWaitersPerKey: 1})
+// Load returns a saved table in one shard, with its times as of the time 0.
+func Load(saved *cluster.Saved) (*locktable.Shard, error) {
+	// Whoever gets the table applies the real limits. Nobody waits for a key here.
+	table := locktable.New(locktable.Config{RememberFinished: time.Hour, MaxFinished: 1 << 24, MaxWaitersPerKey: 1})
 	table.Follow(0)
 	err := saved.Records(func(rec *replication.Record) {
 		if rec.Kind == replication.TableChange {
 			table.Apply(0, &rec.Change)
 		}
 	})
-	return table.Grants(), err
+	return table, err
 }
 
 // Discard moves the table of a stopped node into a new directory, and returns that directory.
