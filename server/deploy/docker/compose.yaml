@@ -26,7 +26,7 @@ x-environment: &environment
   STILE_LISTEN: 0.0.0.0:5625
   STILE_PEERS: stile1:5625,stile2:5625,stile3:5625
   # If your nodes run in another mode, name that mode in .env before `docker compose up`. To change
-  # the mode, run `docker compose stop` first, and follow the guide. The change frees all locks.
+  # the mode, follow the guide. Only the change from sync to quorum mode keeps the locks.
   STILE_REPLICATION: ${STILE_REPLICATION:-quorum}
   # The name of a container can't be resolved before it runs. In async and sync mode, a node
   # without contact to its peers waits this long before it becomes active.

@@ -23,7 +23,9 @@ state-dir: /var/lib/stile
 # By default, the node keeps its locks in `state-dir`, so they survive a restart. Quorum
 # mode also rules out split brain in a cluster, but needs a majority of the nodes. Async mode
 # is faster, but a restart frees its locks. All nodes need the same mode. To change to or from
-# quorum mode, which frees all locks, stop all nodes and run `stiled --discard-log` on each.
+# quorum mode, stop the nodes one at a time. From sync mode, `stiled --force-new-cluster` on the
+# last one keeps the locks. Run `stiled --discard-log` on every other node. Leaving quorum mode
+# frees all locks, and needs `stiled --discard-log` on each node.
 #
 #replication: quorum
 

@@ -119,7 +119,7 @@ func testGrowingIntoQuorumMode(t *testing.T, programs string) {
 	l := newLAN(t, programs, 1, 2, 3, 50)
 	const status = "STILE_URL_FILE=prod/operators.url stile status"
 	l.follow("stile setup create prod 10.0.0.1", nil)
-	l.hold("door")
+	isHeld, hasRun := l.hold("door"), runOnce(l)
 	l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3", map[string]func(printedStep) bool{
 		"For quorum mode": func(s printedStep) bool {
 			_, command, _ := strings.Cut(s.text, ": ")
@@ -128,9 +128,27 @@ func testGrowingIntoQuorumMode(t *testing.T, programs string) {
 		},
 	})
 	l.must(status + " | grep 'elected by a majority'")
+	isHeld()
+	hasRun()
 	for _, mode := range []string{"async", "sync"} {
 		l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication "+mode, nil)
 		l.must(status + " | grep -w " + mode)
+	}
+
+	isHeld, hasRun = l.hold("door"), runOnce(l)
+	l.must("STILE_URL_FILE=prod/operators.url stile handoff 10.0.0.3") // the steps must not count on the first node being active
+	l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication quorum", nil)
+	isHeld()
+	hasRun()
+}
+
+// runOnce runs a job, and returns a function that checks that the job is skipped.
+func runOnce(l *lan) (check func()) {
+	const job = "STILE_URL_FILE=prod/clients.url stile once payout --every 24h -- touch paid"
+	l.must(job + " && rm paid")
+	return func() {
+		l.t.Helper()
+		l.must(job + " && [ ! -e paid ]")
 	}
 }
 

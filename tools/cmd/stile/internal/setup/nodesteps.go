@@ -134,7 +134,12 @@ func (c *cluster) addPrioritySteps(p *plan, l listChange) {
 	c.addStartStep(p, "Start the new nodes:", later)
 }
 
-func (l listChange) keepsLocks() bool { return !l.changesMode() && l.mode != asyncMode }
+func (l listChange) keepsLocks() bool {
+	return l.foundsQuorum() || l.oldMode == syncMode && l.mode == syncMode
+}
+
+// foundsQuorum reports whether the first node begins a new cluster with its stored locks after the downtime.
+func (l listChange) foundsQuorum() bool { return l.mode == quorumMode && l.oldMode != asyncMode }
 
 func (l listChange) recommendsQuorum() bool {
 	return l.growsFromOne() && len(l.added) >= 2 && l.mode == syncMode
@@ -154,10 +159,13 @@ func (c *cluster) explainDowntime(p *plan, l listChange) {
 
 func (c *cluster) addDowntimeSteps(p *plan, l listChange) {
 	m := c.machines()
-	p.add("The downtime begins. Stop the nodes:", each(l.kept, m.stop)...)
+	lastFirst := slices.Clone(l.kept)
+	slices.Reverse(lastFirst) // each node hands its role on, so the first one ends with all locks
+	p.add("The downtime begins. Stop the nodes in this order:", each(lastFirst, m.stop)...)
 	if !l.keepsLocks() {
 		p.add("Wait until the clients that held locks have finished their work.")
 	}
+	c.addRepairSteps(p, l)
 	var commands []string
 	for _, n := range l.kept {
 		commands = append(commands, c.installSettings(n, l)...)
@@ -165,19 +173,30 @@ func (c *cluster) addDowntimeSteps(p *plan, l listChange) {
 	if len(commands) > 0 {
 		p.add("Install the new settings:", commands...)
 	}
-	repair := func(flag string) []string {
-		return each(l.kept, func(n node) string { return m.stiled(n, flag) })
-	}
-	involvesQuorum := l.oldMode == quorumMode || l.mode == quorumMode
-	switch {
-	case l.oldMode == quorumMode && l.mode == quorumMode:
-		p.add("Let the existing node found the new cluster. Ignore its warning about lost changes, because a single node's log is complete:", repair("--force-new-cluster")...)
-	case involvesQuorum && l.oldMode != asyncMode:
-		p.addIndependent("Discard the locks of the old mode. A node that has never run says that it has no log, which is fine:", repair("--discard-log")...)
-	}
 	if l.recommendsQuorum() {
-		p.add("For quorum mode, which frees all locks once, now run the following command, and follow its steps in place of the next two: " +
+		p.add("For quorum mode, now run the following command, and follow its steps in place of the next two: " +
 			"stile setup nodes " + quote(c.dir.name) + " " + strings.Join(each(c.Nodes, func(n node) string { return quote(n.String()) }), " ") + " --replication quorum")
 	}
 	p.add("Start the nodes in this order, which ends the downtime:", each(c.Nodes, m.start)...)
+}
+
+// addRepairSteps prepares the stopped nodes' state directories. They still have their old settings, so the operator can
+// start them again if a command refuses.
+func (c *cluster) addRepairSteps(p *plan, l listChange) {
+	const neverRun = "A node that has never run says that it has no log, which is fine:"
+	m, first := c.machines(), l.kept[0]
+	discard := func(n node) string { return m.stiled(n, "--discard-log") }
+	switch {
+	case l.oldMode == quorumMode && l.mode == quorumMode:
+		p.add("Let the existing node found the new cluster. Ignore its warning about lost changes, because a single node's log is complete:",
+			m.stiled(first, "--force-new-cluster"))
+	case l.foundsQuorum():
+		p.add("Let the first node found the new cluster with its locks. If it says that it may lack locks, start all nodes, wait until "+
+			"the status reports no problems, and stop them again as above. "+neverRun, m.stiled(first, "--force-new-cluster"))
+		if others := l.kept[1:]; len(others) > 0 {
+			p.addIndependent("Discard the other nodes' copies of the locks. "+neverRun, each(others, discard)...)
+		}
+	case l.oldMode == quorumMode:
+		p.addIndependent("Discard the locks of the old mode. "+neverRun, each(l.kept, discard)...)
+	}
 }

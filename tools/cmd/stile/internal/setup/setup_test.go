@@ -445,7 +445,8 @@ func TestDowntimeIsNamed(t *testing.T) {
 	t.Parallel()
 	p := create(t, "a", "")
 	has(t, p.printed(p.nodes("a b c", "")), "in sync mode to a, b, c in sync mode", "recommend quorum", "needs downtime", "locks survive", "Prometheus", "clients.url")
-	has(t, p.printed(p.nodes("a b c", quorumMode)), "needs downtime", "free all locks", "--discard-log")
+	has(t, p.printed(p.nodes("a b c", quorumMode)), "needs downtime", "locks survive", "--force-new-cluster", "--discard-log")
+	has(t, p.printed(p.nodes("a b c", syncMode)), "needs downtime", "free all locks", "once jobs", "--discard-log")
 }
 
 // An interruption ends after a number of files.
