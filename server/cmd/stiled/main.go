@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/assembly/service"
 	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/serving/admin"
+	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 	"github.com/stile-lock/stile/server/internal/storage/raftlog"
@@ -33,7 +34,7 @@ import (
 const (
 	exitOK      = 0
 	exitFailure = 1 // a temporary error, a shutdown that took too long, or a failed --check
-	exitUsage   = 2 // wrong settings, or files of a later release: the next start would fail too
+	exitUsage   = 2 // wrong settings, a foreign table, or files of a later release: the next start would fail too
 )
 
 // sameSignal is how long after the first signal a second one is ignored: some tools
@@ -124,7 +125,8 @@ func logger(cfg *config.Config, w, stderr io.Writer) *slog.Logger {
 
 // statusOf returns the exit status for an error after the settings were read.
 func statusOf(err error) int {
-	if errors.Is(err, raftlog.ErrSettings) || errors.Is(err, tablefile.ErrLater) || errors.As(err, new(*versions.LaterError)) {
+	isOfLaterRelease := errors.Is(err, tablefile.ErrLater) || errors.As(err, new(*versions.LaterError))
+	if isOfLaterRelease || errors.Is(err, raftlog.ErrSettings) || errors.Is(err, clusterloop.ErrForeignTable) {
 		return exitUsage
 	}
 	return exitFailure

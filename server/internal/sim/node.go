@@ -527,6 +527,8 @@ func (p *process) Fail(reason string) {
 	p.s.fail("n%d gives up: %s", p.n.id, reason)
 }
 
+func (p *process) FailForeign(reason string) { p.Fail(reason) }
+
 // Done lets the process end, once its last answers are on their way.
 func (p *process) Done() {
 	if p.done {

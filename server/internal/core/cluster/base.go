@@ -17,6 +17,8 @@ type local struct {
 	list  string // Config.Peers
 	peers peers
 
+	origin tableOrigin
+
 	actions actions // reached through do, if a call may change what the rules see
 	acted   bool    // since step last applied the rules
 

@@ -11,6 +11,7 @@ type files struct {
 	n   *node
 	how string // one of statesOfFiles
 
+	note                     Note // the latest one
 	wanted, written, flushed content
 	writtenAt                Time // the time in the files; 0: it is unknown, as after a reboot
 	hangsSince               Time
@@ -25,6 +26,7 @@ func (f *files) set(how string) { f.how, f.hangsSince = how, f.n.w.now }
 // content is what files have.
 type content struct {
 	position replication.Position
+	locked   bool
 	note     Note
 }
 
@@ -32,12 +34,13 @@ type content struct {
 
 func (f *files) Follow(*replication.Log, bool) {}
 func (f *files) Flush()                        {}
-func (f *files) Note(note Note)                { f.wanted.note = note }
+func (f *files) Note(note Note)                { f.note = note }
 
 // open returns what a new process finds.
 func (f *files) open() *Saved {
 	f.written.note.Serial, f.written.note.Timed = 0, false
 	f.wanted, f.flushed, f.flushes = f.written, f.written, 0
+	f.note = f.written.note
 	saved := &Saved{Position: f.written.position, Note: f.written.note, DownFor: -1}
 	if f.writtenAt != 0 {
 		saved.DownFor = f.n.w.now - f.writtenAt
@@ -54,7 +57,11 @@ func (f *files) write() bool {
 		return false
 	}
 	if !f.n.diverged { // the position of a diverged table is not that of its records
-		f.wanted.position = f.n.position
+		f.wanted.position, f.wanted.locked = f.n.position, f.n.locked
+	}
+	f.wanted.note = f.note
+	if f.n.m.Version() < IdentityVersion {
+		f.wanted.note.Identity = Identity{}
 	}
 	writes, flushes := f.written != f.wanted, f.flushed != f.wanted && f.how != "unflushed"
 	if writes || f.wanted.note.Timed {
@@ -86,13 +93,19 @@ func (f *files) report() {
 // The methods of actions that concern the stored table.
 
 func (n *node) Restored() bool { return n.restored }
+func (n *node) Used() bool     { return n.locked }
 func (n *node) StandStill()    {}
 func (n *node) Stored(uint64)  {}
 
 func (n *node) Restore(at replication.Position, _ func(func(*replication.Record)) error) (replication.Epoch, int, error) {
-	n.position, n.restored = at, true
+	n.position, n.restored, n.locked = at, true, n.files.written.locked
+	if n.locked {
+		return at.Term, 1, nil
+	}
 	return at.Term, 0, nil
 }
+
+func (n *node) FailForeign(reason string) { n.Fail("the table is foreign: " + reason) }
 
 func (n *node) Written(pos uint64) {
 	if !n.m.stores() {

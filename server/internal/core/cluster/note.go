@@ -21,6 +21,8 @@ type Note struct {
 
 	Sole bool // no peer could take over from the node, so no other table has the latest changes of this one
 	Gaps lineage.Gaps
+
+	Identity Identity
 }
 
 // ignores has the ids of the nodes that a node would not wait for if it restarted with this note.
@@ -40,7 +42,7 @@ func (m *Member) updateNote() {
 
 func (m *Member) wantedNote() Note {
 	last := &m.disk.note
-	note := Note{Serial: last.Serial, Epoch: m.epochs.known, Gaps: m.past.gaps}
+	note := Note{Serial: last.Serial, Epoch: m.epochs.known, Gaps: m.past.gaps, Identity: m.origin.Identity}
 	switch {
 	case m.term != nil:
 		note.Term = m.term.epoch

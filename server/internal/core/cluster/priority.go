@@ -48,7 +48,7 @@ func (s *standby) electionRank(id uint8, listRank int) int {
 func (m *Member) addPeersOf(p *peer) {
 	for _, other := range p.peers {
 		unknown := other.ID != m.cfg.Self && m.peers.byID(other.ID) == nil
-		if unknown && !p.mismatch && p.state.Reach&bit(other.ID) != 0 {
+		if unknown && !p.isApart() && p.state.Reach&bit(other.ID) != 0 {
 			m.addUnlisted(other.ID).advertise = other.Addr
 		}
 	}

@@ -191,9 +191,11 @@ func (l *Loop) call(f func()) bool {
 // Failed delivers the reason why the process must end.
 func (l *Loop) Failed() <-chan error { return l.failed }
 
-func (l *Loop) fail(reason string) {
+func (l *Loop) fail(reason string) { l.failWith(errors.New(reason)) }
+
+func (l *Loop) failWith(err error) {
 	select {
-	case l.failed <- errors.New(reason):
+	case l.failed <- err:
 	default:
 	}
 }

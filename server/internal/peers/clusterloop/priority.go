@@ -2,6 +2,8 @@ package clusterloop
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
@@ -58,4 +60,14 @@ func (env priorityEnvironment) StoreEpoch(e replication.Epoch) {
 		err := env.loop.cfg.Store.Remember(context.Background(), fencing.Pair(e))
 		env.loop.post(func(now time.Duration) { env.driver.member.StoredEpoch(now, e, err) })
 	}()
+}
+
+// ErrForeignTable ends a node whose stored table belongs to another installation.
+var ErrForeignTable = errors.New("the stored lock table is foreign")
+
+// FailForeign adds the advice, as only the loop knows the state directory.
+func (env priorityEnvironment) FailForeign(reason string) {
+	const text = "%w: %s. The table in %s is unchanged. If --state-dir or --peers is wrong, correct it. " +
+		"To join this cluster without the table's locks and records, run stiled --discard-log, and start the node again"
+	env.loop.failWith(fmt.Errorf(text, ErrForeignTable, reason, env.loop.cfg.StateDir))
 }

@@ -52,9 +52,14 @@ func (c *composer) begin(boot uint64, note *cluster.Note) {
 	if c.hadTable {
 		c.flags |= hadTable
 	}
-	if note != nil {
-		c.flags |= hasNote
-		c.buf = appendNote(c.buf, boot, note)
+	if note == nil {
+		return
+	}
+	c.flags |= hasNote
+	c.buf = appendNote(c.buf, boot, note)
+	if note.Identity.ID != 0 {
+		c.flags |= hasIdentity
+		c.buf = appendIdentity(c.buf, &note.Identity)
 	}
 	c.sectionsAt = len(c.buf)
 }

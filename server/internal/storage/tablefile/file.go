@@ -163,6 +163,9 @@ func (f *File) write(now time.Duration) error {
 	}
 	c := &f.composer
 	switches, note := f.take()
+	if f.cfg.Version == nil || f.cfg.Version() < cluster.IdentityVersion {
+		note.Identity = cluster.Identity{} // an older release may still take the directory
+	}
 	f.noteDue = f.noteDue || note != c.note
 	// A note that was only restored causes no batch. The next start would take the time of that batch for the time at which
 	// this node was last active (sync-mode.md 4).

@@ -20,6 +20,7 @@ type loader struct {
 	snapshot *extent // a snapshot that has not ended yet; nil: there is none
 
 	note     storedNote
+	identity cluster.Identity
 	uptime   time.Duration // of the last batch
 	hadTable bool
 	err      error
@@ -51,7 +52,7 @@ func (l *loader) add(data []byte) {
 	l.uptime = b.uptime
 	l.hadTable = l.hadTable || b.flags&(hadTable|continues) != 0
 	if b.flags&hasNote != 0 {
-		l.note = b.note
+		l.note, l.identity = b.note, b.identity
 	}
 	if l.table != nil {
 		l.table.bytes += int64(len(data))
@@ -129,7 +130,7 @@ func (l *loader) saved(read batchReader, boot uint64, now time.Duration) *cluste
 	n, table := l.note, l.whole()
 	s := &cluster.Saved{
 		Position: table.header.position, DownFor: -1,
-		Note:    cluster.Note{Epoch: n.Epoch, Term: n.Term, Awaited: n.Awaited, Sole: n.Sole, Gaps: n.Gaps},
+		Note:    cluster.Note{Epoch: n.Epoch, Term: n.Term, Awaited: n.Awaited, Sole: n.Sole, Gaps: n.Gaps, Identity: l.identity},
 		Records: func(each func(*replication.Record)) error { return table.records(read, each) },
 	}
 	if boot != 0 && boot == n.Boot {
