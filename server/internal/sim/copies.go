@@ -150,6 +150,9 @@ func (p *process) has(f *fate) bool {
 // grants returns what the table has now.
 func (p *process) grants() map[uint64]copyOf {
 	held := map[uint64]copyOf{}
+	if p.n.foreign {
+		return held
+	}
 	for _, sh := range p.shards {
 		addGrants(held, sh.admit.Table, p.clock()-p.s.now)
 	}

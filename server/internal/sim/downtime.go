@@ -141,9 +141,16 @@ func (s *Sim) checkOldTable(p, standby *process) {
 
 // copies returns the grants that a node has, in its memory or else in its files.
 func (n *node) copies() map[uint64]copyOf {
-	if n.proc != nil {
+	switch {
+	case n.foreign:
+		return nil
+	case n.proc != nil:
 		return n.proc.grants()
 	}
+	return n.copiesOnDisk()
+}
+
+func (n *node) copiesOnDisk() map[uint64]copyOf {
 	_, saved, err := tablefile.Open(tablefile.Config{
 		FS: n.disk.files.Clone(), Logger: slog.New(slog.DiscardHandler), Clock: func() time.Duration { return 0 },
 	})

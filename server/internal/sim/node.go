@@ -49,6 +49,7 @@ type node struct {
 	delay     packetDelay
 
 	storesNothing bool  // it keeps the table only in memory, although the run is in sync mode
+	foreign       bool  // its files have the table of another installation
 	boot          int   // counts its power cuts
 	bootOrigin    *Time // by which its boot clock is ahead of the run; nil: no process has read it since the boot
 	last          lastTable
@@ -207,7 +208,12 @@ func nodeAt(addr string) int { return int(addr[1] - '0') }
 func (p *process) active() bool { return p.member.Role() == contract.Active }
 
 // position is that of the table, without a quorum.
-func (p *process) position() replication.Position { return p.priority.Position() }
+func (p *process) position() replication.Position {
+	if p.n.foreign {
+		return replication.Position{}
+	}
+	return p.priority.Position()
+}
 
 // clock is the process's monotonic clock.
 func (p *process) clock() Time { return p.origin + p.s.now - p.begun }
@@ -458,6 +464,7 @@ func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 
 func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
+	p.s.checkForeign(p, text)
 	p.s.checkProgress(p)
 	switch text {
 	case "changes don't commit: leaving the role to the other nodes":
@@ -526,8 +533,6 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 func (p *process) Fail(reason string) {
 	p.s.fail("n%d gives up: %s", p.n.id, reason)
 }
-
-func (p *process) FailForeign(reason string) { p.Fail(reason) }
 
 // Done lets the process end, once its last answers are on their way.
 func (p *process) Done() {

@@ -17,6 +17,7 @@ var syncFaults = []fault{
 	{"table-disk", (*Sim).faultTableDisk},
 	{"slow-standby", (*Sim).faultSlowStandby},
 	{"clock-jump", (*Sim).faultClockJump},
+	{"foreign-table", (*Sim).faultForeignTable},
 }
 
 // someNodes draws running nodes: often all, and mostly the active one.
