@@ -68,16 +68,11 @@ func (m *Member) compareIdentities() {
 	switch {
 	case o.foreignTo != nil:
 		o.tie, o.foreignSince = message.Foreign, m.now
-	case m.peers.any((*peer).accepts):
-		// A merge follows, after which the peer's table has locks. That must not make this table foreign.
+	case m.peers.any((*peer).isActive):
+		// A merge follows, after which the peer's table has locks. That must not make this table foreign. A peer that is
+		// not active decides nothing, because its table may be from before the cluster's first lock.
 		m.accept(message.Accepted)
 	}
-}
-
-// accepts reports whether the peer speaks for the cluster. It is asked if no peer rejects this node's table.
-func (p *peer) accepts() bool {
-	hasOwnTable := p.identity.ID != 0 && p.identity.Tie == message.Own
-	return p.isActive() || p.usable() && hasOwnTable
 }
 
 // leaveAsForeign ends the node after a failure timeout. By then its peers have learned that they need not wait for it.
