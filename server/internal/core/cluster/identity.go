@@ -131,8 +131,9 @@ func (m *Member) beginIdentity() {
 	m.origin.Identity = Identity{ID: id | 1, Peers: m.list, AwaitsFirst: true}
 }
 
-// hasOtherIdentity reports whether the peer's table is known to have another origin than this node's.
-func (p *peer) hasOtherIdentity() bool {
-	own := p.local.origin.ID
-	return own != 0 && p.identity.ID != 0 && p.identity.ID != own
+// hasOtherOrigin reports whether both nodes have tables, with different ids.
+func (p *peer) hasOtherOrigin() bool {
+	own, none := p.local.origin.ID, replication.Position{}
+	differs := own != 0 && p.identity.ID != 0 && p.identity.ID != own
+	return differs && p.state.Position != none && p.local.Position() != none
 }
