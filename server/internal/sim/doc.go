@@ -34,6 +34,7 @@
 //   - confirmed.go: what a new active node must have of its standbys in sync mode
 //   - kept.go, causes.go: sync mode loses no confirmed change, except for a few causes
 //   - downtime.go, waits.go: what becomes of a stored lease; which node may wait for its peers
+//   - foreign.go: the table of another installation, and which node may exit because of its table
 //   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
 //   - service.go: how soon a cluster without a fault serves again
 //   - partition.go: what must hold in addition where nothing fails but links
