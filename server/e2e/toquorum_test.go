@@ -19,6 +19,7 @@ func TestChangeToQuorumKeepsTheLocksOfASingleNode(t *testing.T) {
 	t.Parallel()
 	restore := func(t *testing.T, dir, table string) {
 		t.Helper()
+		must(t, os.RemoveAll(filepath.Join(dir, "table")))
 		must(t, os.CopyFS(filepath.Join(dir, "table"), os.DirFS(table)))
 	}
 	for name, after := range map[string]func(t *testing.T, dir, table string){
