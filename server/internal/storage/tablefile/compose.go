@@ -52,16 +52,19 @@ func (c *composer) begin(boot uint64, note *cluster.Note) {
 	if c.hadTable {
 		c.flags |= hadTable
 	}
-	if note == nil {
-		return
+	if note != nil {
+		c.addNote(boot, note)
 	}
+	c.sectionsAt = len(c.buf)
+}
+
+func (c *composer) addNote(boot uint64, note *cluster.Note) {
 	c.flags |= hasNote
 	c.buf = appendNote(c.buf, boot, note)
 	if note.Identity.ID != 0 {
 		c.flags |= hasIdentity
 		c.buf = appendIdentity(c.buf, &note.Identity)
 	}
-	c.sectionsAt = len(c.buf)
 }
 
 // logBatch returns the batch for the log's file. It has no rows, and has the changes only if they continue the table in that file.
