@@ -124,3 +124,19 @@ func TestEpochIsTakenAgain(t *testing.T) {
 		t.Errorf("the disk works again: %+v", n.status())
 	}
 }
+
+// No other node can take over, so only the status tells load balancers and operators.
+func TestOnlyNodeWithAHungLogDoesNotClaimToServe(t *testing.T) {
+	w := startCluster(t, 1, 1, majority)
+	n := w.nodes[0]
+	n.disk.logHangs = w.now + 2*stallAfter
+	w.grantsAt(0)
+	w.run(stallAfter + heartbeat)
+	if s := n.status(); s.Mode == contract.Serve.String() || !s.CannotPersist {
+		t.Errorf("the status is %+v", s)
+	}
+	w.run(stallAfter + failureTimeout)
+	if s := n.status(); s.Mode != contract.Serve.String() {
+		t.Errorf("the disk works again: %+v", s)
+	}
+}

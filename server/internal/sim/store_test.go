@@ -131,6 +131,9 @@ func TestAnswersWaitForTheOnlyDisk(t *testing.T) {
 			if r.answer != nil || !n.hasProblem(brokenDisks[how].problem) {
 				t.Fatalf("the answer is %+v, and the status %+v", r.answer, n.status())
 			}
+			if mode := n.status().Mode; mode != contract.Freeze.String() {
+				t.Errorf("the node answers nobody, and reports the mode %s", mode)
+			}
 			w.until("the lock is granted", func() bool { return r.answer != nil })
 			n.powerOff()
 			n.start()

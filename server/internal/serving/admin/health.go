@@ -151,7 +151,10 @@ func (h *health) ofCluster() (all []finding) {
 				f.problem = cannot + ": see its log"
 			}
 		}
-		if !serves { // an active node serves on
+		switch {
+		case c.Role == contract.Active.String() && c.Mode == contract.Freeze.String():
+			f.unready = cannot
+		case !serves: // an active node that only lacks a new epoch serves on
 			f.unready = cannot + ", so it can't become active"
 		}
 		all = append(all, f)

@@ -16,6 +16,7 @@ func (s *Server) snapshot() (snapshot, []string) {
 	found := h.findings()
 	_, ready := h.ready(found)
 	serving, _ := s.cfg.Node.Serving()
+	serving = serving && h.cluster.Mode != contract.Freeze.String()
 	var logLines uint64
 	if s.cfg.DroppedLogLines != nil {
 		logLines = s.cfg.DroppedLogLines()

@@ -11,7 +11,7 @@ import { shown } from "./text.js";
 
 /** @type {Record<string, string>} */
 const modes = {
-	freeze: "Requests are on hold for a moment, because of a pause, a handoff or another active node.",
+	freeze: "Requests are on hold because of a pause, a handoff, another active node or a disk that doesn't work.",
 	refuse: "It refuses requests.",
 	ending: "It is shutting down.",
 };
