@@ -771,6 +771,7 @@ func (s *Sim) monitor() {
 	}
 	s.checkStandstill()
 	for i, n := range s.nodes {
+		n.checkShortage()
 		for _, o := range s.nodes[i+1:] {
 			s.checkPair(n, o)
 		}

@@ -29,7 +29,10 @@ type disk struct {
 	writesHang, flushesHang Time // of the table, until then
 	fullUntil               Time
 	capacity                int64 // of the files until then
-	switches                int   // counts the snapshots that have joined the table's log
+	isCrowded               bool  // until then, other programs also take the space that the files give back
+	noFilesUntil            Time  // no file can be created until then
+	shortage                shortage
+	switches                int // counts the snapshots that have joined the table's log
 
 	files                *waltest.Disk
 	volume               volume

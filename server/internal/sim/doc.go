@@ -24,6 +24,7 @@
 //   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
 //   - volumes.go: volumes of different sizes, what fills them, and when new locks must be refused
+//   - shortage.go: disks without space or inodes in sync mode, and that renewals go on meanwhile
 //   - restored.go: a table that is restored from a snapshot must be its original
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records

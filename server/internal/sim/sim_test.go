@@ -202,6 +202,7 @@ var focus = map[mutant]Options{
 	softBrokenIsRenewed:   {Faults: []string{"soft-break"}},
 	secondConnectionStays: {Faults: []string{"client-freeze"}},
 	tableNotFlushed:       {Faults: []string{"power-cuts"}},
+	oldFileRemoved:        {Faults: []string{"shortage"}},
 	noWaitForPeers:        {Faults: []string{"crashes"}},
 	neverSure:             {Faults: []string{"long-downtime"}},
 	hastyComeback:         {Faults: []string{"crash"}, Nodes: 2},
@@ -243,6 +244,7 @@ var harm = map[mutant]string{
 	waitersAreOneRow:      "has restored another table",
 
 	tableNotFlushed: lostChange + "|it has lost data", noWaitForPeers: lostChange, hastyComeback: lostChange,
+	oldFileRemoved:        "during a shortage",
 	answerBeforeFlush:     "before the flush",
 	releaseBeforeWrite:    "before the write",
 	writeCommits:          "before the flush",

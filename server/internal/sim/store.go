@@ -15,6 +15,7 @@ type store struct {
 	p    *process
 	file *tablefile.File
 
+	openedAt   Time
 	writeSince Time                 // when the write under way became due; 0: there is none
 	flush      *flush               // nil: none is under way
 	armedAt    Time                 // of the timer, by the clock of the process
@@ -43,13 +44,13 @@ func (p *process) openStore(cfg *cluster.Config) *cluster.Saved {
 	if p.s.plan.noBootClock {
 		boot = 0
 	}
-	n.disk.files.Reorder = true
+	n.disk.files.Reorder, n.disk.files.Phantoms = true, true
 	file, saved, err := tablefile.Open(tablefile.Config{
 		FS: limitedFiles{n.disk.files, &n.disk}, Logger: slog.New(slog.DiscardHandler),
 		Clock: p.clock, Boot: boot, Space: n.disk.space, Unit: p.s.plan.unit, Version: func() int { return n.version },
 	})
 	n.must(err)
-	p.store = store{p: p, file: file}
+	p.store = store{p: p, file: file, openedAt: p.s.now}
 	file.Attach(p, p.store.kick)
 	cfg.Disk, cfg.PeerWait = file, p.s.plan.peerWait
 	return saved

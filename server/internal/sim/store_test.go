@@ -168,13 +168,40 @@ func TestOnlyNodeIsShortOfSpace(t *testing.T) {
 	w.wantHeld("kept", "new")
 }
 
+// The renewals cause many snapshots, and a crash interrupts some of them.
+func TestRenewalsGoOnWithoutSpaceAndFiles(t *testing.T) {
+	w := startCluster(t, 1, 1, inSync, func(p *plan) { p.unit = 4 })
+	n := w.nodes[0]
+	kept, freed := n.hold("kept"), n.hold("freed")
+	w.run(2 * time.Second)
+	n.beginShortage(true, true, forever)
+	for i := range 600 {
+		if i%100 == 99 {
+			n.kill()
+			n.start()
+			w.until("the node serves", func() bool { return w.serving() == n })
+		}
+		r := n.ask(request{op: protocol.OpKeep, key: "kept", token: kept, lease: time.Hour})
+		w.run(moment)
+		if r.answer == nil || r.answer.kind != protocol.OpKeep {
+			t.Fatalf("renewal %d is answered with %+v: %s", i, r.answer, n.problems())
+		}
+	}
+	refusal := n.answerOf(request{op: protocol.OpAcquire, key: "new", lease: time.Hour})
+	if refusal.code != protocol.CodeNoRoom {
+		t.Errorf("a new lock is answered with %+v", refusal)
+	}
+	n.answerOf(request{op: protocol.OpRelease, key: "freed", token: freed})
+	w.wantHeld("kept")
+}
+
 func TestRefusedRemovalOfAnOldFile(t *testing.T) {
 	w := startCluster(t, 1, 1, inSync, func(p *plan) { p.unit = 4 })
 	n := w.nodes[0]
 	token := n.hold("lock")
 	files := n.disk.files
 	files.Pinned = slices.Min(slices.Collect(maps.Keys(files.Files())))
-	for i := 0; len(files.Files()) < 4; i++ { // the mark is one of them
+	for i := 0; len(files.Files()) < 5; i++ { // the mark and the spare file are two of them
 		if i > 5000 {
 			t.Fatal("no snapshot is written, or the old file is gone")
 		}

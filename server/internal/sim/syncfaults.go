@@ -15,6 +15,7 @@ var syncFaults = []fault{
 	{"stops", (*Sim).faultStops},
 	{"long-downtime", (*Sim).faultLongDowntime},
 	{"table-disk", (*Sim).faultTableDisk},
+	{"shortage", (*Sim).faultShortage},
 	{"slow-standby", (*Sim).faultSlowStandby},
 	{"clock-jump", (*Sim).faultClockJump},
 	{"foreign-table", (*Sim).faultForeignTable},
@@ -143,8 +144,9 @@ func (d *disk) use(f func()) {
 	if d.s.now < d.badUntil {
 		d.files.Fail = func() error { return errDisk }
 	}
+	d.files.NoNewFiles = d.s.now < d.noFilesUntil
 	f()
-	d.files.Fail = nil
+	d.files.Fail, d.files.NoNewFiles = nil, false
 }
 
 func (d *disk) flushTime() Time {
@@ -157,25 +159,32 @@ func (d *disk) flushTime() Time {
 
 // tableWorks reports whether no fault keeps the node from storing its table. After one, it tries again within a second.
 func (d *disk) tableWorks() bool {
-	last := max(d.badUntil, d.slowUntil, d.writesHang, d.flushesHang, d.fullUntil)
+	last := max(d.badUntil, d.slowUntil, d.writesHang, d.flushesHang, d.fullUntil, d.noFilesUntil)
 	return last == 0 || d.s.now >= last+time.Second
 }
 
 // repair ends the faults of a disk, except those of quorum mode.
 func (d *disk) repair() {
 	d.badUntil, d.slowUntil, d.writesHang, d.flushesHang, d.fullUntil = 0, 0, 0, 0, 0
+	d.noFilesUntil, d.shortage = 0, shortage{}
 	if d.s.plan.sync {
 		d.epochHangs = 0
 	}
 }
 
 // fill lets other programs take the volume, except for the node's files and some free bytes.
-func (d *disk) fill(free int64, until Time) { d.capacity, d.fullUntil = d.files.Bytes()+free, until }
+func (d *disk) fill(free int64, until Time) {
+	d.capacity, d.fullUntil, d.isCrowded = d.files.Bytes()+free, until, false
+	d.shortage = shortage{}
+}
 
 // space is tablefile.Config.Space.
 func (d *disk) space() (free, size int64) {
 	if d.s.now >= d.fullUntil {
 		return largestVolume, largestVolume
+	}
+	if d.isCrowded {
+		d.capacity = min(d.capacity, d.files.Bytes())
 	}
 	return max(0, d.capacity-d.files.Bytes()), largestVolume
 }
