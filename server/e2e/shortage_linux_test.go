@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,6 +25,21 @@ func TestRenewalsGoOnWithoutFileDescriptors(t *testing.T) {
 	c.release(key, token)
 	if filepath.Base(tableFile(t, n.dir)) == first {
 		t.Error("no snapshot was written")
+	}
+}
+
+func TestHardLinkOfABackupIsNotReused(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	c := n.dial()
+	key := strings.Repeat("k", 240)
+	token := c.acquire(key, "3600")
+	backup := filepath.Join(n.dir, "backup")
+	must(t, os.Link(tableFile(t, n.dir), backup))
+	c.renewFor(5<<20, key, token)
+	n.kill()
+	if used := size(t, backup); used < 4<<20 {
+		t.Errorf("the backup has only %d bytes of batches", used)
 	}
 }
 

@@ -59,6 +59,15 @@ func TestDamagedTableIsRefused(t *testing.T) {
 	}
 }
 
+func TestRemovedTableIsLogged(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	n.dial().acquire("lock", "3600")
+	n.kill()
+	must(t, os.RemoveAll(filepath.Join(n.dir, "table")))
+	startIn(t, n.dir).waitFor("found no stored lock table")
+}
+
 func TestNodeWithADiscardedTableGetsThatOfItsPeers(t *testing.T) {
 	t.Parallel()
 	c := startDefault(t)

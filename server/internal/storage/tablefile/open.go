@@ -45,6 +45,10 @@ func Exists(stateDir string) bool {
 func (h Home) Open(clock func() time.Duration) (*Writer, *cluster.Saved, error) {
 	files := dirIn(h.StateDir)
 	cfg := Config{FS: files, Dir: files.path, Logger: h.Logger, Clock: clock, Boot: bootID(), Space: files.space, Version: h.Store.StoredVersion}
+	if fencing.HasEpoch(h.StateDir) && !Exists(h.StateDir) {
+		h.Logger.Warn("found no stored lock table, although a node has used this state directory: this node begins without locks", slog.String("dir", files.path),
+			slog.String("hint", "expected after a change of the mode or after --discard-log; otherwise keep clean-up jobs away from the state directory"))
+	}
 	err := h.Store.MarkTable()
 	if err != nil {
 		return nil, nil, h.explain(err)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/storage/wal"
@@ -92,6 +94,10 @@ func (f *File) renameFiles() error {
 // fail closes the files until reopen. Their content is unknown after an error, and a second flush may succeed without having
 // written anything.
 func (f *File) fail(err error) {
+	var ofOpenFile *fs.PathError
+	if errors.As(err, &ofOpenFile) && slices.Contains([]string{"write", "sync", "truncate"}, ofOpenFile.Op) {
+		ofOpenFile.Path = f.cfg.Dir // the error has the name under which the file was opened, and it has been renamed since
+	}
 	f.composer.loseTrack()
 	f.noteDue, f.flushAt = true, never
 	f.stateMu.Lock()
@@ -150,18 +156,18 @@ func (f *File) reopen() error {
 
 // removeAll removes the oldest file first, and the mark last. After a crash in between, the remaining files either still
 // have the whole table, or count as damaged.
-func removeAll(fs wal.FS) error {
-	names, err := ownFiles(fs)
+func removeAll(files wal.FS) error {
+	names, err := ownFiles(files)
 	if err != nil || len(names) == 0 {
 		return err
 	}
 	for _, name := range names {
-		err = fs.Remove(name)
+		err = files.Remove(name)
 		if err != nil {
 			return err
 		}
 	}
-	return fs.Sync()
+	return files.Sync()
 }
 
 // Problems returns what operators should know of the disk.
