@@ -23,7 +23,12 @@ func TestChangeToQuorumKeepsTheLocksOfASingleNode(t *testing.T) {
 		must(t, os.CopyFS(filepath.Join(dir, "table"), os.DirFS(table)))
 	}
 	for name, after := range map[string]func(t *testing.T, dir, table string){
-		"it ends": func(*testing.T, string, string) {},
+		"it ends": func(t *testing.T, dir, _ string) {
+			left, err := os.ReadDir(filepath.Join(dir, "table"))
+			if err != nil || len(left) != 1 || !strings.HasPrefix(left[0].Name(), "discarded-") {
+				t.Errorf("the directory of the table has %v, %v", left, err)
+			}
+		},
 		"it runs twice": func(t *testing.T, dir, _ string) {
 			repair(t, 0, "will found a new cluster", toQuorum, "--state-dir="+dir)
 		},

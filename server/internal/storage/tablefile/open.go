@@ -85,11 +85,20 @@ func (h Home) Read() (*cluster.Saved, error) {
 // Remove removes the files.
 func (h Home) Remove() error {
 	files := dirIn(h.StateDir)
-	err := files.Remove(wal.SpareName)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := removeSpare(files)
+	if err != nil {
 		return h.explain(err)
 	}
 	return h.explain(removeAll(files))
+}
+
+// removeSpare gives back the space of that file, which is no part of the table.
+func removeSpare(files *dir) error {
+	err := files.Remove(wal.SpareName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 func (h Home) explain(err error) error {
@@ -128,6 +137,10 @@ func Discard(stateDir string) (kept string, err error) {
 	_ = wal.ReadWithSpare(files, l.add) // damage is a reason to discard the files
 	if errors.Is(l.check(), ErrLater) {
 		return "", fmt.Errorf("the lock table in %s can't be discarded: %w", files.path, ErrLater)
+	}
+	err = removeSpare(files)
+	if err != nil {
+		return "", err
 	}
 	kept, err = wal.SetAside(files.path, names)
 	if err != nil {
