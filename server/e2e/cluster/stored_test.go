@@ -31,6 +31,7 @@ type storedDirectory struct {
 	name        string
 	nodes       int
 	first, last uint64 // tokens; without a first one there is no table
+	toQuorum    bool   // the test changes the directory from sync mode to quorum mode first
 }
 
 func storedDirectories(t *testing.T) []storedDirectory {
@@ -46,6 +47,10 @@ func storedDirectories(t *testing.T) []storedDirectory {
 		_, err := fmt.Sscanln(line, &s.name, &s.nodes, &s.first, &s.last)
 		ok(t, err)
 		all = append(all, s)
+		if s.isOfSyncMode() && s.nodes == 1 {
+			s.toQuorum = true
+			all = append(all, s)
+		}
 	}
 	for _, commit := range releases.Since(firstRelease) {
 		if !slices.ContainsFunc(all, func(s storedDirectory) bool { return s.name == commit+"-lone" }) {
@@ -74,13 +79,20 @@ func copyStored(t *testing.T, dir, name string) {
 	}
 }
 
+func (s storedDirectory) testName() string {
+	if s.toQuorum {
+		return s.name + " to quorum mode"
+	}
+	return s.name
+}
+
 // isOfSyncMode reports whether the directory has the table of sync mode. All of these have accounts and marks.
 func (s storedDirectory) isOfSyncMode() bool { return strings.Contains(s.name, "-sync") }
 
 // hasTableSince reports whether the directory has a table that the release, or a later one, has written.
 func (s storedDirectory) hasTableSince(release string) bool {
 	commit, _, _ := strings.Cut(s.name, "-")
-	return s.isOfSyncMode() || s.first != 0 && slices.Contains(releases.Since(release), commit)
+	return s.isOfSyncMode() || commit == "version5" || s.first != 0 && slices.Contains(releases.Since(release), commit)
 }
 
 // storedSince3 is what the directories have in addition from cluster version 3 on.
@@ -186,14 +198,14 @@ func withoutPeers(t *testing.T, program string, flags ...string) *cluster {
 func TestUpgradeStored(t *testing.T) {
 	t.Parallel()
 	for _, s := range storedDirectories(t) {
-		t.Run(s.name, func(t *testing.T) {
+		t.Run(s.testName(), func(t *testing.T) {
 			t.Parallel()
 			var flags []string
 			want := map[string]string{}
 			if s.first != 0 {
 				flags, want = []string{"--max-lease=8760h", "--reattach-grace=1h"}, storedTable(s.first, s.last)
 			}
-			if s.first != 0 && !s.isOfSyncMode() {
+			if s.first != 0 && !s.isOfSyncMode() || s.toQuorum {
 				flags = append(flags, "--replication=quorum")
 			}
 			if s.name == "version3-quorum" || s.name == "version4-quorum" {
@@ -219,6 +231,12 @@ func TestUpgradeStored(t *testing.T) {
 					from = filepath.Join(from, fmt.Sprint(i))
 				}
 				copyStored(t, n.StateDir(), from)
+			}
+			if s.toQuorum {
+				status, said, err := rig.Run(rig.Patience, stiled, "--force-new-cluster", "--state-dir", c.Node(1).StateDir())
+				if status != 0 {
+					t.Fatalf("status %d, %v:\n%s", status, err, said)
+				}
 			}
 			dial := func() *rig.Conn {
 				conn := c.dial(1)
