@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -83,8 +84,8 @@ func (c *cluster) replace(id int, program string, flags ...string) {
 }
 
 // atVersion waits until each node of this commit is at the cluster version, and knows its peers.
-// The other nodes run the latest release.
-func (c *cluster) atVersion(want int) {
+// The other nodes run the latest release. pinnedIDs are the nodes that have the setting pinned.
+func (c *cluster) atVersion(want int, pinnedIDs ...int) {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		if n.Binary != stiled {
@@ -93,7 +94,11 @@ func (c *cluster) atVersion(want int) {
 		until(c.t, fmt.Sprintf("node %d is at version %d, and names the releases of its peers", n.ID, want), func() bool {
 			v := c.versions(n.ID)
 			for _, p := range v.Cluster.Peers {
-				isKnown := p.Speaks == newest && p.Release != ""
+				speaks := newest
+				if slices.Contains(pinnedIDs, p.ID+1) {
+					speaks = releasedVersion
+				}
+				isKnown := p.Speaks == speaks && p.Release != ""
 				if c.Node(p.ID+1).Binary != stiled {
 					isKnown = p.Speaks == releasedVersion && p.Release == releases.Latest()
 				}
@@ -186,12 +191,12 @@ func upgradeRolling(t *testing.T, mode string, order [3]int) {
 
 	c.replace(order[0], stiled, pinned)
 	c.replace(order[1], stiled)
-	c.atVersion(releasedVersion)
+	c.atVersion(releasedVersion, order[0])
 	c.replace(order[2], stiled)
-	c.atVersion(releasedVersion)
+	c.atVersion(releasedVersion, order[0])
 	c.replace(order[1], old)
 	c.replace(order[2], old)
-	c.atVersion(releasedVersion)
+	c.atVersion(releasedVersion, order[0])
 	c.replace(order[0], old)
 
 	ops := l.Stop()
