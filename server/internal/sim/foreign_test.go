@@ -114,20 +114,29 @@ func TestNodeOutlivesTheDisksOfAllPeers(t *testing.T) {
 	w.same(0, 1, 2)
 }
 
-// The unused table has the latest term, and wins the election.
+// The unused table has the latest term, and wins the election. It has begun before the cluster, so none of its gaps has the
+// cluster's term.
 func TestTableOfAnotherOriginReplacesNone(t *testing.T) {
-	w := startCluster(t, 1, 3, inSync)
-	w.nodes[0].hold("lock")
+	w := newWorld(t, 1, 3, inSync)
+	last := w.nodes[2]
+	runAlone := func() {
+		last.peers = elsewhere(2)
+		last.start()
+		w.servesAfter(0, failureTimeout)
+		w.run(3 * time.Second)
+		last.kill()
+		last.peers = nil
+	}
+	runAlone()
+	unused := last.disk.files
+	last.loseDisk()
+	w.startAll()
+	w.servesAfter(0, 2*failureTimeout).hold("lock")
 	w.run(3 * time.Second)
 	w.allDown((*node).kill)
-	last := w.nodes[2]
 	last.loseDisk()
-	last.peers = elsewhere(2)
-	last.start()
-	w.servesAfter(0, failureTimeout)
-	w.run(heartbeat)
-	last.kill()
-	last.peers = nil
+	last.disk.files = unused
+	runAlone()
 	w.startAll()
 	w.run(3 * failureTimeout)
 	w.wantHeld("lock")
