@@ -14,8 +14,8 @@ import (
 const (
 	// storedWithin is how long a change may wait for its flush during a shortage.
 	storedWithin = 500 * time.Millisecond
-	// mostGrowth is by how many rows a table may outgrow the one for which the node has reserved space.
-	mostGrowth = 8
+	// A table may outgrow the one for which the node has reserved space by so many rows, and by so many finished requests.
+	mostNewRows, mostNewFinished = 8, 32
 	// keepsSpaceFrom is the cluster version from which a node gives none of its reserved space back.
 	keepsSpaceFrom = 5
 )
@@ -82,7 +82,7 @@ func (n *node) checkShortage() {
 		return
 	}
 	rows, finished := p.countRows()
-	hasOutgrown := rows > short.rows+mostGrowth || finished > short.finished+mostGrowth
+	hasOutgrown := rows > short.rows+mostNewRows || finished > short.finished+mostNewFinished
 	hasOtherFault := max(d.badUntil, d.slowUntil, d.writesHang, d.flushesHang) > s.now-monitorEvery
 	if hasOutgrown || hasOtherFault || n.boot != short.boot || d.directory != short.directory || !p.stores() {
 		*short = shortage{}
