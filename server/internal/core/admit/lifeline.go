@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +49,17 @@ func (s *Shard) Exit(now locktable.Time, e Exit) (shortened int) {
 	if s.Mode != contract.Serve {
 		return 0
 	}
+	s.deferrals.cancelTied(e)
 	return s.Table.Exit(now, e.Tie, e.At+locktable.Time(e.Delay), e.mayEnd)
+}
+
+// cancelTied ends the deferred acquires of a process. Otherwise they would take the places of its cancelled waiters.
+func (d *deferrals) cancelTied(e Exit) {
+	for id, q := range d.byNonce {
+		if strings.HasPrefix(id.nonce, string(e.Tie[:])) && e.mayEnd(q.Owner, q.Key) {
+			d.settle(q, locktable.TimedOut, 0)
+		}
+	}
 }
 
 // mayEnd reports whether the lifeline's account has the right to end what the owner has asked for. Like a token, a tie

@@ -23,6 +23,20 @@ func (g *rig) exit(account string) Exit {
 	return e
 }
 
+func TestAnExitEndsDeferredAcquires(t *testing.T) {
+	g := newRig(t, ", max-waiting: 1")
+	g.want(1, "A k 0 30", "granted")
+	g.want(2, "A k 0 30 "+tie+"1", "")
+	g.want(2, "A k 0 30 "+tie+"2", "")
+	g.want(2, "A k 0 30 untied", "")
+	g.exit("b")
+	g.wantAnswers("the exit of another account", "")
+	g.exit("a")
+	g.wantAnswers("the exit", "timed timed")
+	g.want(1, "R k 1", "granted granted")
+	g.wantNothingDeferred()
+}
+
 func TestWhatAnExitEnds(t *testing.T) {
 	g := newRig(t, "")
 	for _, line := range []string{
