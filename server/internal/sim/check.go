@@ -22,7 +22,7 @@ type checks struct {
 	adopted   map[string]Time // when the key was last merged from another active node
 	broken    map[uint64]bool // tokens of locks that were broken by an operator
 	revoked   map[uint64]bool // and of those that were broken softly
-	longest   Time            // lease that was ever granted
+	longest   Time            // lease that was ever granted or asked for
 
 	terms   []*term
 	byEpoch map[replication.Epoch][]*term // a node that loses its disk can use an epoch twice
