@@ -153,3 +153,27 @@ func TestActiveNodeWithAFullVolumeHandsOff(t *testing.T) {
 	must(t, os.Remove(other))
 	c.withAdmin(0).eventually("the problem is gone", func(s state) bool { return len(s.Problems) == 0 })
 }
+
+// Each start takes a new epoch, for which no file can be created here.
+func TestRestartOnAFullVolume(t *testing.T) {
+	t.Parallel()
+	dir := mountVolume(t, t.TempDir(), "empty")
+	n := startIn(t, dir)
+	token := n.dial().acquire("kept", "3600")
+	other := fill(t, dir)
+	for range 2 {
+		n.kill()
+		n = startIn(t, dir)
+		c := n.dial()
+		c.send("K kept %d 3600", token)
+		answer := c.line()
+		if !strings.HasPrefix(answer, fmt.Sprintf("K kept %d ", token)) {
+			t.Fatalf("the renewal is answered with %q", answer)
+		}
+	}
+	n.kill()
+	must(t, os.Remove(other))
+	if later := startIn(t, dir).dial().acquire("other", "60"); later <= token {
+		t.Errorf("the token %d follows %d", later, token)
+	}
+}

@@ -281,7 +281,7 @@ func (s *Store) read() (r record, err error) {
 }
 
 // Put stores an epoch that this node takes. It is on the disk when Put returns nil: a new file is
-// written, synced and renamed over the old one, and the directory is synced. An attempt that takes
+// written, synced and renamed over the old one, and the directory is synced; but see overwrite. An attempt that takes
 // longer than a second has failed, even if it succeeds later. Then the next one gets more time.
 //
 // Put refuses an epoch that is not above all earlier ones, including those that could not be
@@ -347,7 +347,26 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 	return nil
 }
 
-func (s *Store) put(r record) (err error) {
+func (s *Store) put(r record) error {
+	version := s.Version()
+	line := encodeEpoch(r, version)
+	err := s.replace(line)
+	if isVolumeFull(err) {
+		err = s.overwrite(line, err)
+	}
+	if err != nil {
+		return err
+	}
+	// This also covers an earlier rename whose sync has failed.
+	err = disk.SyncDir(s.dir)
+	if err != nil {
+		return err
+	}
+	s.stored.Store(int64(version))
+	return nil
+}
+
+func (s *Store) replace(line string) (err error) {
 	// Each attempt writes a new file. After a failed fsync the kernel may have dropped the data
 	// of a file, and a second fsync of it would succeed all the same.
 	name := fmt.Sprintf("%s.new-%d", epochFile, rand.Uint64())
@@ -360,8 +379,7 @@ func (s *Store) put(r record) (err error) {
 			disk.Remove(f.Name())
 		}
 	}()
-	version := s.Version()
-	_, err = f.WriteString(encodeEpoch(r, version))
+	_, err = f.WriteString(line)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -375,10 +393,6 @@ func (s *Store) put(r record) (err error) {
 		return err
 	}
 	s.removeLeftovers()
-	if err = disk.SyncDir(s.dir); err != nil {
-		return err
-	}
-	s.stored.Store(int64(version))
 	return nil
 }
 

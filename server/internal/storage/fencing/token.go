@@ -10,6 +10,7 @@
 //   - token.go: the layout, and the allocator that every grant uses
 //   - nextepoch.go: how the next epoch follows from the highest known one and the clock
 //   - store.go: the file with the highest one
+//   - overwrite.go: storing that file on a full volume
 //   - epochfile.go: the format of that file
 //   - dirlock.go: keeping a second process out of the state directory
 //   - tablemark.go: the mark that a rollback needs
