@@ -67,7 +67,7 @@ var ErrForeignTable = errors.New("the stored lock table is foreign")
 
 // FailForeign adds the advice, as only the loop knows the state directory.
 func (env priorityEnvironment) FailForeign(reason string) {
-	const text = "%w: %s. The table in %s is unchanged. If --state-dir or --peers is wrong, correct it. " +
+	const text = "%w: %s. The table in %s is unchanged. If --state-dir or --peers is wrong, correct it, here or on that node. " +
 		"To join this cluster without the table's locks and records, run stiled --discard-log, and start the node again"
 	env.loop.failWith(fmt.Errorf(text, ErrForeignTable, reason, env.loop.cfg.StateDir))
 }
