@@ -88,9 +88,8 @@ func printedSteps(printed string) (steps []printedStep) {
 // prometheusHost is the machine of Prometheus.
 const prometheusHost = "10.0.0.50"
 
-// follow runs a command of stile setup, and then the commands of its steps as they are printed. An operator does more for
-// the steps whose text has a key of byHand. If that returns false, the operator leaves the steps.
-func (l *lan) follow(command string, byHand map[string]func(printedStep) bool) {
+// follow runs a command of stile setup, and then the commands of its steps as they are printed.
+func (l *lan) follow(command string) {
 	l.t.Helper()
 	steps := printedSteps(l.must(command))
 	if len(steps) == 0 {
@@ -98,21 +97,11 @@ func (l *lan) follow(command string, byHand map[string]func(printedStep) bool) {
 	}
 	for _, s := range steps {
 		l.t.Log(s.text)
-		for words, do := range byHand {
-			if strings.Contains(s.text, words) && !do(s) {
-				return
-			}
-		}
 		commands := strings.ReplaceAll(s.commands, "PROMETHEUS", prometheusHost)
 		switch {
-		case commands == "":
+		case commands == "", strings.HasPrefix(s.text, "If you want"):
 		case strings.HasPrefix(s.text, "Check "), strings.HasPrefix(s.text, "Wait "):
 			l.await(commands)
-		case strings.Contains(s.text, "has no log, which is fine"):
-			printed, succeeded := l.sh.run(l.t, commands)
-			if !succeeded && !strings.Contains(printed, "has no log") {
-				l.fail(commands, printed)
-			}
 		default:
 			l.must(commands)
 		}

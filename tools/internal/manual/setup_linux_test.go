@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func testClusterOfTheManual(t *testing.T, programs string) {
 	need.Program(t, "prometheus")
 	need.Program(t, "promtool")
 	l := newLAN(t, programs, 1, 2, 3, 9, 50)
-	l.follow(setupCommand(t, "docs/cluster.md", "stile setup create prod"), nil)
+	l.follow(setupCommand(t, "docs/cluster.md", "stile setup create prod"))
 	l.must(`ssh ` + prometheusHost + ` 'promtool check rules /etc/prometheus/stile/alerts.yaml &&
 		{ echo "global: {scrape_interval: 1s}"; cat /etc/prometheus/stile/job.yaml; } >/etc/prometheus/prometheus.yml &&
 		(prometheus --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/metrics >/var/lib/journal 2>&1 &)'`)
@@ -52,22 +53,22 @@ func testClusterOfTheManual(t *testing.T, programs string) {
 	}
 
 	const team = "STILE_URL_FILE=prod/accounts/billing.url "
-	l.follow(setupCommand(t, "docs/accounts.md", "--keys billing/"), nil)
+	l.follow(setupCommand(t, "docs/accounts.md", "--keys billing/"))
 	l.must(team + "stile lock billing/1 -- stile keys | grep billing/1")
 	l.refuses(team+"stile lock search/1 -- true", "forbidden")
 
 	l.must("cp prod/accounts/billing.url old.url")
-	l.follow("stile setup account prod billing --new-secret", nil)
+	l.follow("stile setup account prod billing --new-secret")
 	l.await("! STILE_URL_FILE=old.url stile lock billing/1 -- true")
 	l.must(team + "stile lock billing/1 -- true")
 
-	l.follow(setupCommand(t, "docs/security.md", "stile setup renew"), nil)
+	l.follow(setupCommand(t, "docs/security.md", "stile setup renew"))
 	l.must("ssh 10.0.0.2 cat /etc/stile/secrets/node.pem | cmp - prod/nodes/10.0.0.2/secrets/node.pem")
 
-	l.follow(setupCommand(t, "docs/cluster.md", "stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.9"), nil)
-	l.follow("stile setup nodes prod 10.0.0.2 10.0.0.9", nil) // without the active node
+	l.follow(setupCommand(t, "docs/cluster.md", "stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.9"))
+	l.follow("stile setup nodes prod 10.0.0.2 10.0.0.9") // without the active node
 	l.must("cp prod/accounts/billing.url old.url")
-	l.follow("stile setup account prod billing --remove", nil)
+	l.follow("stile setup account prod billing --remove")
 	l.await("! STILE_URL_FILE=old.url stile lock billing/1 -- true")
 
 	l.must("touch stop && wait $loader && [ -s calls ] && [ ! -e failures ]")
@@ -84,13 +85,13 @@ func testGrowingInSyncMode(t *testing.T, programs string) {
 	l := newLAN(t, programs, 1, 2, 3, 9, 50)
 	// The machine has run with the settings of the package.
 	l.must("ssh 10.0.0.1 'systemctl restart stiled && stile acquire early --lease 1h'")
-	l.follow(setupCommand(t, "docs/install.md", "stile setup create"), nil)
+	l.follow(setupCommand(t, "docs/install.md", "stile setup create"))
 	isHeld := l.hold("door")
-	l.follow(setupCommand(t, "docs/cluster.md", "stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3"), nil)
+	l.follow(setupCommand(t, "docs/cluster.md", "stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3"))
 	isHeld()
 	l.must(load)
 	replaceCA(l, "10.0.0.1", "10.0.0.2", "10.0.0.3")
-	l.follow("stile setup nodes prod 10.0.0.9 10.0.0.3", nil)
+	l.follow("stile setup nodes prod 10.0.0.9 10.0.0.3")
 	l.must("touch stop && wait $loader && [ -s calls ] && [ ! -e failures ]")
 	isHeld()
 	l.must("STILE_URL_FILE=prod/clients.url stile holder early")
@@ -109,7 +110,7 @@ func replaceCA(l *lan, hosts ...string) {
 	changeCAFiles(">>")
 	l.must(`sed -i "s/$/,$(cut -d = -f 2 new/clients.url)/" prod/*.url`)
 	l.must("cp new/ca.key prod/")
-	l.follow("stile setup renew prod", nil)
+	l.follow("stile setup renew prod")
 	changeCAFiles(">")
 	l.await("STILE_TLS_CA=new/ca.pem STILE_URL_FILE=prod/operators.url stile status")
 	l.must(`sed -i "s/ca=.*,/ca=/" prod/*.url`)
@@ -118,26 +119,26 @@ func replaceCA(l *lan, hosts ...string) {
 func testGrowingIntoQuorumMode(t *testing.T, programs string) {
 	l := newLAN(t, programs, 1, 2, 3, 50)
 	const status = "STILE_URL_FILE=prod/operators.url stile status"
-	l.follow("stile setup create prod 10.0.0.1", nil)
+	l.follow("stile setup create prod 10.0.0.1")
 	isHeld, hasRun := l.hold("door"), runOnce(l)
-	l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3", map[string]func(printedStep) bool{
-		"For quorum mode": func(s printedStep) bool {
-			_, command, _ := strings.Cut(s.text, ": ")
-			l.follow(command, nil)
-			return false
-		},
-	})
+	advice := strings.Join(strings.Fields(l.must("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3")), " ")
+	commands := regexp.MustCompile(`stile setup nodes prod [\d. ]+--replication \w+`).FindAllString(advice, -1)
+	if len(commands) != 2 {
+		t.Fatalf("want the way back, and the way to quorum mode: %s", advice)
+	}
+	l.follow(commands[0])
+	l.follow(commands[1])
 	l.must(status + " | grep 'elected by a majority'")
 	isHeld()
 	hasRun()
 	for _, mode := range []string{"async", "sync"} {
-		l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication "+mode, nil)
+		l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication " + mode)
 		l.must(status + " | grep -w " + mode)
 	}
 
 	isHeld, hasRun = l.hold("door"), runOnce(l)
 	l.must("STILE_URL_FILE=prod/operators.url stile handoff 10.0.0.3") // the steps must not count on the first node being active
-	l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication quorum", nil)
+	l.follow("stile setup nodes prod 10.0.0.1 10.0.0.2 10.0.0.3 --replication quorum")
 	isHeld()
 	hasRun()
 }
@@ -155,12 +156,11 @@ func runOnce(l *lan) (check func()) {
 func testLaptop(t *testing.T, programs string) {
 	l := newLAN(t, programs)
 	l.must(`mkdir "my (new) laptop's" && cd "my (new) laptop's"`)
-	noPrometheus := map[string]func(printedStep) bool{"start Prometheus": func(printedStep) bool { return false }}
-	l.follow("stile setup create prod localhost --replication quorum", noPrometheus)
+	l.follow("stile setup create prod localhost --replication quorum")
 	l.must("promtool check config prod/prometheus/job.yaml")
 	isHeld := l.hold("door")
-	l.follow("stile setup nodes prod localhost 127.0.0.1:7000 [::1]:7000", nil)
-	l.follow("stile setup nodes prod 127.0.0.1:7000 [::1]:7000 localhost:7002", nil)
+	l.follow("stile setup nodes prod localhost 127.0.0.1:7000 [::1]:7000")
+	l.follow("stile setup nodes prod 127.0.0.1:7000 [::1]:7000 localhost:7002")
 	isHeld()
 	l.must(`[ "$(ss -Hltn | grep -cE ' (127\.0\.0\.1|\[::1\]):(700[0-3]) ')" = 6 ] && [ "$(ss -Hltn | wc -l)" = 6 ]`)
 }

@@ -13,8 +13,8 @@ func (c *cluster) addNodeSteps(p *plan, l listChange) error {
 		c.explainDowntime(p, l)
 	} else {
 		p.say("The cluster keeps its locks, and keeps serving unless a node is down.")
-		p.add("Check the status. Go on only if it reports no problems, except those of a node that you are removing:", c.atOldNodes(l, "status"))
 	}
+	p.add("Check the status. Go on only if it reports no problems, except those of a node that you are removing:", c.atOldNodes(l, "status"))
 	if len(l.added) > 0 {
 		c.addNewMachineSteps(p, l)
 	}
@@ -148,7 +148,7 @@ func (l listChange) recommendsQuorum() bool {
 func (c *cluster) explainDowntime(p *plan, l listChange) {
 	p.explainMode(l.mode, len(c.Nodes))
 	if l.recommendsQuorum() {
-		p.say("We recommend quorum mode for three or more nodes. One of the steps says how to get it.")
+		p.say("We recommend quorum mode for three or more nodes. To get it, go back as above, and then run: %s", c.nodesCommand(c.Nodes, quorumMode))
 	}
 	outcome := "The locks survive, unless their leases end meanwhile."
 	if !l.keepsLocks() {
@@ -173,17 +173,12 @@ func (c *cluster) addDowntimeSteps(p *plan, l listChange) {
 	if len(commands) > 0 {
 		p.add("Install the new settings:", commands...)
 	}
-	if l.recommendsQuorum() {
-		p.add("For quorum mode, now run the following command, and follow its steps in place of the next two: " +
-			"stile setup nodes " + quote(c.dir.name) + " " + strings.Join(each(c.Nodes, func(n node) string { return quote(n.String()) }), " ") + " --replication quorum")
-	}
 	p.add("Start the nodes in this order, which ends the downtime:", each(c.Nodes, m.start)...)
 }
 
 // addRepairSteps prepares the stopped nodes' state directories. They still have their old settings, so the operator can
 // start them again if a command refuses.
 func (c *cluster) addRepairSteps(p *plan, l listChange) {
-	const neverRun = "A node that has never run says that it has no log, which is fine:"
 	m, first := c.machines(), l.kept[0]
 	discard := func(n node) string { return m.stiled(n, "--discard-log") }
 	switch {
@@ -192,11 +187,11 @@ func (c *cluster) addRepairSteps(p *plan, l listChange) {
 			m.stiled(first, "--force-new-cluster"))
 	case l.foundsQuorum():
 		p.add("Let the first node found the new cluster with its locks. If it says that it may lack locks, start all nodes, wait until "+
-			"the status reports no problems, and stop them again as above. "+neverRun, m.stiled(first, "--force-new-cluster"))
+			"the status reports no problems, and stop them again as above:", m.stiled(first, "--force-new-cluster"))
 		if others := l.kept[1:]; len(others) > 0 {
-			p.addIndependent("Discard the other nodes' copies of the locks. "+neverRun, each(others, discard)...)
+			p.add("Discard the other nodes' copies of the locks:", each(others, discard)...)
 		}
 	case l.oldMode == quorumMode:
-		p.addIndependent("Discard the locks of the old mode. "+neverRun, each(l.kept, discard)...)
+		p.add("Discard the locks of the old mode:", each(l.kept, discard)...)
 	}
 }
