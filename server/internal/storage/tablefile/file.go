@@ -383,8 +383,16 @@ func (f *File) State(now time.Duration) cluster.DiskState {
 func (f *File) Close() error {
 	f.noteDue = f.noteDue || f.composer.log != nil // so that a last batch stores the time of the stop
 	f.Write()
-	if f.wal == nil {
-		return nil // the failure was logged
+	var err error
+	if f.wal != nil { // otherwise the failure was logged
+		err = errors.Join(f.wal.SyncNow(), f.wal.Close())
 	}
-	return errors.Join(f.wal.SyncNow(), f.wal.Close())
+	if !f.mayRollBack() {
+		return err
+	}
+	// 63cbf742 neither uses nor removes the spare file, and needs that space for its own snapshots.
+	return errors.Join(err, removeSpare(f.cfg.FS))
 }
+
+// mayRollBack reports whether 63cbf742 may still take the directory.
+func (f *File) mayRollBack() bool { return f.cfg.Version == nil || f.cfg.Version() < newNamesVersion }

@@ -93,7 +93,7 @@ func (h Home) Remove() error {
 }
 
 // removeSpare gives back the space of that file, which is no part of the table.
-func removeSpare(files *dir) error {
+func removeSpare(files wal.FS) error {
 	err := files.Remove(wal.SpareName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -157,3 +157,15 @@ func TestRefusedSwitchDelaysNoAnswer(t *testing.T) {
 	}
 	r.wantSameAfterCrash()
 }
+
+func TestStopBelowTheVersionGivesTheSpareFileBack(t *testing.T) {
+	r := newRigAt(t, newNamesVersion-1)
+	r.grantMany(0, 20)
+	r.settle()
+	r.wantTwoFiles()
+	must(t, r.file.Close())
+	if r.disk.Files()[wal.SpareName] != nil {
+		t.Error("the spare file is still there")
+	}
+	r.wantSameAfterCrash()
+}

@@ -79,7 +79,7 @@ func (f *File) prepareFiles() error {
 
 // renameFiles gives the files their new names as soon as no release that looks for the old ones can use the directory.
 func (f *File) renameFiles() error {
-	if f.upkeep.renamingRefused || f.cfg.Version == nil || f.cfg.Version() < newNamesVersion {
+	if f.upkeep.renamingRefused || f.mayRollBack() {
 		return nil
 	}
 	err := f.wal.UseNewNames()
