@@ -73,15 +73,21 @@ func (c *composer) logBatch() []byte {
 	if c.flags&(continues|inSnapshot) == continues {
 		return c.buf
 	}
-	c.forLog = append(c.forLog[:0], c.buf[:c.sectionsAt]...)
-	all := batch{sections: c.buf[c.sectionsAt:]}
+	c.forLog = appendLogPart(c.forLog[:0], c.buf, c.sectionsAt, c.flags)
+	return c.forLog
+}
+
+// appendLogPart appends a batch without the sections that only a snapshot needs.
+func appendLogPart(to, data []byte, sectionsAt int, f flags) []byte {
+	to = append(to, data[:sectionsAt]...)
+	all := batch{sections: data[sectionsAt:]}
 	for kind, records := range all.eachSection {
-		if kind == changesSection && c.flags&continues != 0 {
-			withHeader, start := beginSection(c.forLog, kind)
-			c.forLog = endSection(append(withHeader, records...), start)
+		if kind == changesSection && f&continues != 0 {
+			withHeader, start := beginSection(to, kind)
+			to = endSection(append(withHeader, records...), start)
 		}
 	}
-	return c.forLog
+	return to
 }
 
 // stamp writes the header of a batch. now must have been read after the changes were added, or they would seem older than they are.

@@ -5,6 +5,7 @@
 //
 //   - batch.go: the format of a batch
 //   - load.go: which batches make the table at a start
+//   - abandoned.go: removing the rows of a snapshot that 63cbf742 has left unfinished
 //   - inbox.go: what the member asks for
 //   - compose.go: the next batch, from the replication log and the rows of a snapshot
 //   - file.go: writes and flushes

@@ -94,8 +94,7 @@ var errCutShort = errors.New("it ends before its last write")
 // Open reads the files, or creates them. The caller calls Attach, and reads the saved records, before the first Write.
 func Open(cfg Config) (*File, *cluster.Saved, error) {
 	cfg.Unit = cmp.Or(cfg.Unit, 1<<10)
-	l := new(loader)
-	log, err := openLog(cfg.FS, l)
+	log, l, err := openWithoutAbandonedRows(&cfg)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -237,7 +236,7 @@ func (f *File) put(changed, tick bool) error {
 	data := c.logBatch()
 	changed = changed || len(data) > c.sectionsAt
 	if changed || tick {
-		c.stamp(data, all&^(begins|inSnapshot|ends), now)
+		c.stamp(data, all&^ofSnapshot, now)
 		err := f.putInLog(data, changed, now)
 		if err != nil {
 			return err

@@ -116,7 +116,7 @@ func (s *Spare) Rewind() {
 	s.next = segment{number: s.log.last().number + 1, unused: s.Size(), damage: s.next.damage}
 }
 
-// Write appends a batch, for which the file must have [SpaceFor] it.
+// Write appends a batch. Before a Switch, the file must have [SpaceFor] it.
 func (s *Spare) Write(data []byte) error {
 	whole, err := s.log.frame(&s.next, 0, data) // Switch syncs all batches, so none follows an unsynced one
 	if err != nil {

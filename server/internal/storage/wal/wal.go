@@ -19,6 +19,7 @@
 //   - ahead.go: writes space ahead, which makes syncs cheap
 //   - lazy.go: writes several batches before one sync
 //   - spare.go: prepares the next segment in a file that is reused
+//   - rewrite.go: replaces segments by shorter copies
 //   - names.go: the names of the segments
 //   - obsolete.go: removes the segments that are no longer needed, and warns if that is refused
 //

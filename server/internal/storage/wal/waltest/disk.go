@@ -213,7 +213,7 @@ func (d *Disk) Rename(from, to string) error {
 	case from == d.Pinned:
 		return wal.ErrRefused
 	}
-	d.renamed = append(d.renamed, renaming{from, to, f})
+	d.renamed = append(d.renamed, renaming{from, to, f, d.files[to]})
 	delete(d.files, from)
 	d.files[to] = f
 	return d.fail()
@@ -223,6 +223,7 @@ func (d *Disk) Rename(from, to string) error {
 type renaming struct {
 	from, to string
 	file     *file
+	replaced *file // nil: no file had the new name
 }
 
 // settleRenamings is a loss of power for the renamings: the first ones have reached the disk, each as a whole.
@@ -238,6 +239,9 @@ func (d *Disk) settleRenamings(rng *rand.Rand) {
 	for _, r := range slices.Backward(d.renamed[kept:]) {
 		delete(d.files, r.to)
 		d.files[r.from] = r.file
+		if r.replaced != nil {
+			d.files[r.to] = r.replaced
+		}
 	}
 	d.renamed = nil
 }
