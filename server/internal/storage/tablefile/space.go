@@ -125,9 +125,21 @@ func (f *File) availableToLog() int64 {
 	return max(0, besideShare, min(besideReserve, f.reserved()-f.logSize()))
 }
 
+// forSnapshot is the least space with which a snapshot begins.
+func (f *File) forSnapshot() int64 { return f.space.table*9/8 + leftFree*f.cfg.Unit }
+
 func (f *File) snapshotFits() bool {
 	spare := f.wal.Spare()
-	return spare != nil && spare.Size()+f.space.Free >= f.space.table*9/8+leftFree*f.cfg.Unit
+	return spare != nil && spare.Size()+f.space.Free >= f.forSnapshot()
+}
+
+// spareNeedsUnusedOfLog reports whether a new spare file lacks space that the log's file can give. 63cbf742 reserves the space for
+// its next snapshot in the log's file. Another program may take what is given back, so that is only risked for a spare file that has nothing.
+func (f *File) spareNeedsUnusedOfLog() bool {
+	spare := f.wal.Spare()
+	isNew := spare != nil && spare.Size() == 0
+	helps := f.space.Free+f.wal.Unused() >= f.forSnapshot()
+	return isNew && helps && f.available() < f.share()
 }
 
 // wantsSnapshot reports whether a snapshot is due and fits. A snapshot is due if the files lack the present table, if the space

@@ -169,3 +169,19 @@ func TestStopBelowTheVersionGivesTheSpareFileBack(t *testing.T) {
 	}
 	r.wantSameAfterCrash()
 }
+
+// 63cbf742 reserves the space for its next snapshot in the log's file, and leaves it there when it is killed.
+func TestNewSpareFileGetsTheUnusedSpaceOfTheLog(t *testing.T) {
+	r := newRigAt(t, newNamesVersion-1)
+	r.grantMany(0, 600)
+	r.takeSnapshot()
+	must(t, r.file.wal.Reserve(r.file.share()))
+	must(t, r.disk.Remove(wal.SpareName))
+	r.version, r.volume = newNamesVersion, r.taken()
+	r.cutPowerAtEachStep(func() { r.start() }, r.takeSnapshot, func() {
+		r.start()
+		r.takeSnapshot()
+		r.wantFlushed()
+		r.wantRoom()
+	})
+}

@@ -74,6 +74,14 @@ func (f *File) prepareFiles() error {
 		}
 	}
 	f.openSpare()
+	err := f.measure()
+	if !f.spareNeedsUnusedOfLog() {
+		return err
+	}
+	err = f.wal.CutUnused()
+	if err != nil {
+		return err
+	}
 	return f.measure()
 }
 

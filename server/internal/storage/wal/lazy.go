@@ -96,3 +96,6 @@ func (l *Log) Reserve(bytes int64) error {
 	}
 	return l.extend(l.file.file, l.last(), bytes)
 }
+
+// CutUnused gives the space that was written ahead back to the volume.
+func (l *Log) CutUnused() error { return l.file.cutUnused() }
