@@ -100,3 +100,11 @@ func (n *node) checkShortage() {
 		s.fail("renewals and releases at n%d have waited for its disk since %v, during a shortage", n.id, short.awaitedAt)
 	}
 }
+
+// checkSpareAfterStop follows an orderly stop. The latest release may take the directory then, and would lack the space of a spare file.
+func (n *node) checkSpareAfterStop() {
+	_, hasSpare := n.disk.files.Files()[wal.SpareName]
+	if hasSpare && n.version < keepsSpaceFrom {
+		n.s.fail("n%d has left its spare file at cluster version %d", n.id, n.version)
+	}
+}

@@ -174,7 +174,11 @@ func (st *store) close() {
 		st.endFlush()
 	}
 	st.writeSince = 0
-	d.use(func() { _ = st.file.Close() }) // a disk that fails is a fault like a crash
+	var err error
+	d.use(func() { err = st.file.Close() })
+	if err == nil { // a disk that fails is a fault like a crash
+		st.p.n.checkSpareAfterStop()
+	}
 }
 
 // interrupt is called when the process ends. The step that is due gets as far as a few calls of the file system.
