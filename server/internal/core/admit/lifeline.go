@@ -1,7 +1,6 @@
 package admit
 
 import (
-	"strings"
 	"sync"
 	"time"
 
@@ -55,8 +54,9 @@ func (s *Shard) Exit(now locktable.Time, e Exit) (shortened int) {
 
 // cancelTied ends the deferred acquires of a process. Otherwise they would take the places of its cancelled waiters.
 func (d *deferrals) cancelTied(e Exit) {
-	for id, q := range d.byNonce {
-		if strings.HasPrefix(id.nonce, string(e.Tie[:])) && e.mayEnd(q.Owner, q.Key) {
+	for _, q := range d.byNonce {
+		isTied := len(q.Nonce) >= len(e.Tie) && locktable.Tie(q.Nonce) == e.Tie
+		if isTied && e.mayEnd(q.Owner, q.Key) {
 			d.settle(q, locktable.TimedOut, 0)
 		}
 	}
