@@ -54,6 +54,9 @@ func TestUpgradeOfDefaultManifests(t *testing.T) {
 	n.applyOverlay(released, *releasedImage)
 	token := n.kubectl(append([]string{"exec", "stile-0", "--", "stile", "acquire", "kept", "--lease=1h"}, flags...)...)
 
+	// The rollback needs the pin. kubectl apply keeps a variable that no manifest has named.
+	n.kubectl("set", "env", "statefulset/stile", "STILE_MAX_CLUSTER_VERSION=4")
+	n.awaitRollout()
 	n.applyOverlay(n.withPlaintext("../..", "kubernetes"), *image)
 	n.wantHolder("the upgrade", token, flags...)
 	n.restartAllPods()
