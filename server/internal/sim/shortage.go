@@ -103,8 +103,8 @@ func (n *node) checkShortage() {
 
 // checkSpareAfterStop follows an orderly stop. The latest release may take the directory then, and would lack the space of a spare file.
 func (n *node) checkSpareAfterStop() {
-	_, hasSpare := n.disk.files.Files()[wal.SpareName]
+	hasSpare := len(n.disk.files.Files()[wal.SpareName]) > 0
 	if hasSpare && n.version < keepsSpaceFrom {
-		n.s.fail("n%d has left its spare file at cluster version %d", n.id, n.version)
+		n.s.fail("n%d has left space in its spare file at cluster version %d", n.id, n.version)
 	}
 }

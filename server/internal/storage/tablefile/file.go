@@ -390,7 +390,20 @@ func (f *File) Close() error {
 		return err
 	}
 	// 63cbf742 neither uses nor removes the spare file, and needs that space for its own snapshots.
-	return errors.Join(err, removeSpare(f.cfg.FS))
+	return errors.Join(err, emptySpare(f.cfg.FS))
+}
+
+// emptySpare gives back the space of that file, and keeps its inode for the next start.
+func emptySpare(files wal.FS) error {
+	size, err := files.Size(wal.SpareName)
+	if err != nil || size == 0 {
+		return nil // no file takes space
+	}
+	file, err := files.Open(wal.SpareName, 0)
+	if err != nil {
+		return err
+	}
+	return file.Close()
 }
 
 // mayRollBack reports whether 63cbf742 may still take the directory.

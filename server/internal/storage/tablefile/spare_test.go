@@ -158,14 +158,15 @@ func TestRefusedSwitchDelaysNoAnswer(t *testing.T) {
 	r.wantSameAfterCrash()
 }
 
-func TestStopBelowTheVersionGivesTheSpareFileBack(t *testing.T) {
+func TestStopBelowTheVersionGivesTheSpaceOfTheSpareFileBack(t *testing.T) {
 	r := newRigAt(t, newNamesVersion-1)
 	r.grantMany(0, 20)
 	r.settle()
 	r.wantTwoFiles()
 	must(t, r.file.Close())
-	if r.disk.Files()[wal.SpareName] != nil {
-		t.Error("the spare file is still there")
+	spare, hasInode := r.disk.Files()[wal.SpareName]
+	if len(spare) > 0 || !hasInode {
+		t.Errorf("the spare file has %d bytes, and exists: %t", len(spare), hasInode)
 	}
 	r.wantSameAfterCrash()
 }
