@@ -5,6 +5,7 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/core/contract"
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
@@ -16,8 +17,6 @@ const (
 	storedWithin = 500 * time.Millisecond
 	// A table may outgrow the one for which the node has reserved space by so many rows, and by so many finished requests.
 	mostNewRows, mostNewFinished = 8, 32
-	// keepsSpaceFrom is the cluster version from which a node gives none of its reserved space back.
-	keepsSpaceFrom = 5
 )
 
 // shortage is what the check knows of a disk that lacks space or files.
@@ -43,7 +42,7 @@ func (s *Sim) faultShortage() {
 
 func (n *node) beginShortage(ofSpace, ofFiles bool, until Time) {
 	d := &n.disk
-	isPrepared := n.proc != nil && n.proc.stores() && d.tableWorks() && n.proc.hasReserve() && (!ofSpace || n.version >= keepsSpaceFrom)
+	isPrepared := n.proc != nil && n.proc.stores() && d.tableWorks() && n.proc.hasReserve() && (!ofSpace || n.version >= versions.GuardedTable)
 	if ofSpace {
 		d.fill(0, until)
 		d.isCrowded = true
@@ -104,7 +103,7 @@ func (n *node) checkShortage() {
 // checkSpareAfterStop follows an orderly stop. The latest release may take the directory then, and would lack the space of a spare file.
 func (n *node) checkSpareAfterStop() {
 	hasSpare := len(n.disk.files.Files()[wal.SpareName]) > 0
-	if hasSpare && n.version < keepsSpaceFrom {
+	if hasSpare && n.version < versions.GuardedTable {
 		n.s.fail("n%d has left space in its spare file at cluster version %d", n.id, n.version)
 	}
 }

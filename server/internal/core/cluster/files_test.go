@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // files is the stored table of a node in a world. Like the table in memory, it is only a position.
@@ -60,7 +61,7 @@ func (f *files) write() bool {
 		f.wanted.position, f.wanted.locked = f.n.position, f.n.locked
 	}
 	f.wanted.note = f.note
-	if f.n.m.Version() < IdentityVersion {
+	if f.n.m.Version() < versions.GuardedTable {
 		f.wanted.note.Identity = Identity{}
 	}
 	writes, flushes := f.written != f.wanted, f.flushed != f.wanted && f.how != "unflushed"

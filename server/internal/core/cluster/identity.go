@@ -13,9 +13,6 @@ import (
 // A stored table has an identity, by which the nodes tell a foreign table from their own (sync-mode.md 5). This file says
 // how a table gets its identity, and foreign.go when a table is foreign.
 
-// IdentityVersion is the cluster version that has introduced the identity.
-const IdentityVersion = 5
-
 // Identity is what a [Note] says of the table's origin. It is zero for a table that was stored below cluster version 5.
 type Identity struct {
 	ID uint64

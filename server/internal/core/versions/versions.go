@@ -10,6 +10,10 @@ const (
 	// but refuses a peer that does not speak this one.
 	Oldest = 4
 
+	// GuardedTable is the version from which a stored table has an identity, its files are named *.wal, and the
+	// node gives none of their space back.
+	GuardedTable = 5
+
 	// Newest is the highest version that this release can read and write.
 	Newest = 5
 )

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 // newRigWithAbandonedRows has the files that 63cbf742 leaves when it is killed during some snapshots in a row. Each of them has a file,
 // with changes between its rows and with unused space. The rig is not started.
 func newRigWithAbandonedRows(t *testing.T, snapshots int) *rig {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 600)
 	r.settle()
 	must(t, r.disk.Remove(wal.SpareName))
@@ -38,7 +39,7 @@ func newRigWithAbandonedRows(t *testing.T, snapshots int) *rig {
 }
 
 func TestAbandonedRowsLeaveRoomForASnapshot(t *testing.T) {
-	for _, version := range []int{newNamesVersion - 1, newNamesVersion} {
+	for _, version := range []int{versions.GuardedTable - 1, versions.GuardedTable} {
 		r := newRigWithAbandonedRows(t, 2)
 		r.version, r.volume = version, r.taken()
 		r.wantSameAfterCrash()

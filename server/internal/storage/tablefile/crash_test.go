@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // Whenever the process or the power fails, the files have the table of some position, which is not before the one that
@@ -24,7 +25,7 @@ func TestTableSurvivesAnyCrash(t *testing.T) {
 }
 
 func crashAgainAndAgain(t *testing.T, rng *rand.Rand) (snapshots int) {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.disk.Reorder = rng.IntN(2) == 0
 	r.heldAt = map[replication.Position]map[string]uint64{}
 	r.record()
@@ -82,7 +83,7 @@ func crashAgainAndAgain(t *testing.T, rng *rand.Rand) (snapshots int) {
 			case n < 98:
 				r.now += time.Duration(rng.IntN(300)) * time.Millisecond
 			case n == 98 && rng.IntN(10) == 0:
-				r.version = newNamesVersion
+				r.version = versions.GuardedTable
 			default:
 				turn()
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
@@ -162,7 +163,7 @@ func (f *File) write(now time.Duration) error {
 	}
 	c := &f.composer
 	switches, note := f.take()
-	if f.cfg.Version == nil || f.cfg.Version() < cluster.IdentityVersion {
+	if f.cfg.Version == nil || f.cfg.Version() < versions.GuardedTable {
 		note.Identity = cluster.Identity{} // an older release may still take the directory
 	}
 	f.noteDue = f.noteDue || note != c.note
@@ -407,4 +408,6 @@ func emptySpare(files wal.FS) error {
 }
 
 // mayRollBack reports whether 63cbf742 may still take the directory.
-func (f *File) mayRollBack() bool { return f.cfg.Version == nil || f.cfg.Version() < newNamesVersion }
+func (f *File) mayRollBack() bool {
+	return f.cfg.Version == nil || f.cfg.Version() < versions.GuardedTable
+}

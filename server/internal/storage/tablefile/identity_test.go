@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/cluster"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 // The latest release reads only the plain format, and may take the directory until the version has risen.
 func TestIdentityIsStoredOnceTheVersionHasRisen(t *testing.T) {
 	r := newRig(t)
-	version := cluster.IdentityVersion - 1
+	version := versions.GuardedTable - 1
 	r.file.cfg.Version = func() int { return version }
 	identity := cluster.Identity{ID: 7, Peers: "a:1#0,b:1#1", AwaitsFirst: true}
 	r.file.Note(cluster.Note{Serial: 1, Identity: identity})

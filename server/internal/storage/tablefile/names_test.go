@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
 // newRigWithOldFiles has the files that 63cbf742 leaves when it is killed during a snapshot: the second file has the
 // beginning of that snapshot, and a change that continues the first file. The rig is not started.
 func newRigWithOldFiles(t *testing.T) *rig {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 2000)
 	r.settle()
 	must(t, r.disk.Remove(wal.SpareName))
@@ -84,14 +85,14 @@ func (r *rig) cutPowerAtEachStep(prepare, act, check func()) {
 func TestFilesAreRenamedWhenTheVersionRises(t *testing.T) {
 	r := newRigWithOldFiles(t)
 	runBelowVersion := func() {
-		r.version = newNamesVersion - 1
+		r.version = versions.GuardedTable - 1
 		r.start()
 		r.beginTerm(true)
 		r.pass(time.Second)
 		r.wantNames("*.log")
 	}
 	raiseVersion := func() {
-		r.version = newNamesVersion
+		r.version = versions.GuardedTable
 		r.settle()
 	}
 	r.cutPowerAtEachStep(runBelowVersion, raiseVersion, func() {})
@@ -100,15 +101,15 @@ func TestFilesAreRenamedWhenTheVersionRises(t *testing.T) {
 
 func TestFilesAreRenamedAtAStart(t *testing.T) {
 	r := newRigWithOldFiles(t)
-	r.version = newNamesVersion
+	r.version = versions.GuardedTable
 	r.cutPowerAtEachStep(func() { r.start() }, r.settle, func() {})
 	r.wantNames("*.wal")
 }
 
 func TestRefusedRenamingIsRepeated(t *testing.T) {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 10)
-	r.disk.Pinned, r.version = r.segments()[0], newNamesVersion
+	r.disk.Pinned, r.version = r.segments()[0], versions.GuardedTable
 	r.renewOften(100)
 	r.wantNames("*.log")
 	r.disk.Pinned = ""
@@ -119,7 +120,7 @@ func TestRefusedRenamingIsRepeated(t *testing.T) {
 
 // wal.Read is as strict as 63cbf742, which allows unused space only in the last file.
 func TestSnapshotBelowTheVersionLeavesWhatTheLatestReleaseReads(t *testing.T) {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 20)
 	r.settle()
 	r.cutPowerAtEachStep(func() { r.start() }, r.takeSnapshot, func() {

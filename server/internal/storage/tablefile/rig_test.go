@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/core/cluster"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 	"github.com/stile-lock/stile/server/internal/core/replication"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal/waltest"
 )
 
@@ -44,7 +45,7 @@ func must(t *testing.T, err error) {
 }
 
 // newRig has an empty table that is stored.
-func newRig(t *testing.T) *rig { return newRigAt(t, newNamesVersion) }
+func newRig(t *testing.T) *rig { return newRigAt(t, versions.GuardedTable) }
 
 func newRigAt(t *testing.T, version int) *rig {
 	r := &rig{t: t, disk: waltest.New(), now: time.Hour, boot: 1, version: version, token: 1}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/core/versions"
 	"github.com/stile-lock/stile/server/internal/storage/wal"
 )
 
@@ -159,7 +160,7 @@ func TestRefusedSwitchDelaysNoAnswer(t *testing.T) {
 }
 
 func TestStopBelowTheVersionGivesTheSpaceOfTheSpareFileBack(t *testing.T) {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 20)
 	r.settle()
 	r.wantTwoFiles()
@@ -173,12 +174,12 @@ func TestStopBelowTheVersionGivesTheSpaceOfTheSpareFileBack(t *testing.T) {
 
 // 63cbf742 reserves the space for its next snapshot in the log's file, and leaves it there when it is killed.
 func TestNewSpareFileGetsTheUnusedSpaceOfTheLog(t *testing.T) {
-	r := newRigAt(t, newNamesVersion-1)
+	r := newRigAt(t, versions.GuardedTable-1)
 	r.grantMany(0, 600)
 	r.takeSnapshot()
 	must(t, r.file.wal.Reserve(r.file.share()))
 	must(t, r.disk.Remove(wal.SpareName))
-	r.version, r.volume = newNamesVersion, r.taken()
+	r.version, r.volume = versions.GuardedTable, r.taken()
 	r.cutPowerAtEachStep(func() { r.start() }, r.takeSnapshot, func() {
 		r.start()
 		r.takeSnapshot()

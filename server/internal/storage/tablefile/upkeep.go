@@ -17,9 +17,6 @@ const (
 	upkeepEvery = time.Second
 	// flushClockEvery is how often the table's clock is flushed while locks are held and nothing changes.
 	flushClockEvery = 30 * time.Second
-
-	// newNamesVersion is the cluster version from which the files are named *.wal.
-	newNamesVersion = 5
 )
 
 // upkeep is the state of what a File does every second.
@@ -104,7 +101,8 @@ func (f *File) renameFiles() error {
 func (f *File) fail(err error) {
 	var ofOpenFile *fs.PathError
 	if errors.As(err, &ofOpenFile) && slices.Contains([]string{"write", "sync", "truncate"}, ofOpenFile.Op) {
-		ofOpenFile.Path = f.cfg.Dir // the error has the name under which the file was opened, and it has been renamed since
+		// The error has the name under which the file was opened, and the file has been renamed since.
+		err = &fs.PathError{Op: ofOpenFile.Op, Path: f.cfg.Dir, Err: ofOpenFile.Err}
 	}
 	f.composer.loseTrack()
 	f.noteDue, f.flushAt = true, never
