@@ -26,8 +26,11 @@ const (
 	schemeNonTLS = "stile://"
 )
 
+// maxHostInURL is not in the expression, which would then take a millisecond to compile at each start of a program.
+const maxHostInURL = 255
+
 var (
-	addressInURL = regexp.MustCompile(`^(\[[^\]]+\]|[\w.-]{1,255})(:[1-9][0-9]*)?$`)
+	addressInURL = regexp.MustCompile(`^(\[[^\]]+\]|[\w.-]+)(:[1-9][0-9]*)?$`)
 	caInURL      = regexp.MustCompile(`^[\w-]+={0,2}$`)
 )
 
@@ -152,7 +155,7 @@ func parseURLAddrs(list string) (addrs []string, err error) {
 		host, _, _ := strings.Cut(text, ":")
 		isOnlyDigits := strings.Trim(host, "0123456789") == ""
 		address, err := machine.ParseAddress(withPort(text))
-		if err != nil || isOnlyDigits || !addressInURL.MatchString(text) {
+		if err != nil || isOnlyDigits || len(host) > maxHostInURL || !addressInURL.MatchString(text) {
 			return nil, fmt.Errorf("address %d of the URL is invalid: write HOST, HOST:PORT or [V6]:PORT, with commas and no spaces between the addresses, and a secret before them as SECRET@", i+1)
 		}
 		if !slices.ContainsFunc(seen, address.IsSame) {
