@@ -109,6 +109,7 @@ func (n *Conn) TakeOutput(spare []byte) []byte {
 	out := n.out
 	n.out = spare[:0]
 	n.hasOutput = false
+	n.m.pool.endTurn(n)
 	n.writingFast, n.unwrittenFast = n.unwrittenFast, n.writingFast[:0]
 	return out
 }

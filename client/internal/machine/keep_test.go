@@ -22,6 +22,7 @@ func TestACheckIsAnsweredBeforeALaterQuery(t *testing.T) {
 	m := c.m
 	n := g.origin
 	m.Acquire(new(Call), "b", &Options{})
+	m.pool.endTurn(m.pool.turn)
 	m.Acquire(new(Call), "c", &Options{}) // now each connection has an older request
 	check := g.newKeep(new(Call), keepCheck)
 	m.Settle()

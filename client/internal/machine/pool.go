@@ -14,6 +14,7 @@ type pool struct {
 	endpoints []*endpoint // the rotation: the listed ones in the caller's order, then those of redirects
 	further   []*endpoint // outside the rotation, while its connections are full
 	cursor    int         // where in the rotation the next acquire begins to look
+	turn      *Conn       // the rotation has chosen it since its last write; nil: there is none
 
 	troubles     uint64 // how many connections were lost, fell silent or redirected
 	attempts     uint64 // how many attempts to connect have ended
@@ -103,11 +104,20 @@ func (p *pool) rotation() iter.Seq[*endpoint] {
 	}
 }
 
-// passCursor moves the cursor behind e. Only acquires do that.
-func (p *pool) passCursor(e *endpoint) {
-	i := slices.Index(p.endpoints, e)
+// giveTurn moves the cursor to n until n is written, so that the acquires of a moment share one write. Only acquires call it.
+func (p *pool) giveTurn(n *Conn) {
+	i := slices.Index(p.endpoints, n.endpoint.home)
 	if i >= 0 {
-		p.cursor = (i + 1) % len(p.endpoints)
+		p.cursor = i
+		p.turn = n
+	}
+}
+
+// endTurn moves the cursor on if n has the turn.
+func (p *pool) endTurn(n *Conn) {
+	if p.turn == n {
+		p.cursor = (slices.Index(p.endpoints, n.endpoint.home) + 1) % max(len(p.endpoints), 1)
+		p.turn = nil
 	}
 }
 

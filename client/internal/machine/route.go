@@ -113,7 +113,7 @@ func (a *acquire) route() {
 	case ahead != nil && a.keepOrder(ahead, best.conn, isNew || isRedirected):
 	case best.conn != nil:
 		if !isRedirected && a.query == nil {
-			m.pool.passCursor(best.conn.endpoint.home)
+			m.pool.giveTurn(best.conn)
 		}
 		a.send(best.conn)
 	case best.full != nil:

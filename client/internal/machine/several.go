@@ -80,7 +80,7 @@ func (s *several) connForTries() *Conn {
 	}
 	for e := range m.pool.rotation() {
 		if !e.isSpare && s.suits(e.conn) {
-			m.pool.passCursor(e)
+			m.pool.giveTurn(e.conn)
 			return e.conn
 		}
 	}
