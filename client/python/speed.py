@@ -6,16 +6,19 @@
 import asyncio
 import functools
 import importlib.metadata
+import itertools
 import multiprocessing
 import os
 import platform
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable
+import urllib.parse
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from multiprocessing.connection import Connection
+from typing import Any
 
 import glide
 import glide_sync
@@ -28,6 +31,8 @@ import stile_lock as stile
 LEASE = 30
 PATIENCE_MS = 30_000  # by default, GLIDE gives up a command after 250 ms
 HOLD = 20e-6  # of the hot key: in an empty block two holders would hardly meet
+LONG_HOLD = 1e-3  # of the variant "hold"
+NEW_KEYS = itertools.count()
 
 FORK = multiprocessing.get_context("fork")
 HOLDER = FORK.RawValue("i")  # the process that entered the hot key's block last
@@ -84,17 +89,25 @@ def check(succeeded: object) -> None:
         raise RuntimeError("another program holds the key")
 
 
+def glide_options(address: str) -> dict[str, Any]:
+    url = urllib.parse.urlsplit(address if "://" in address else f"redis://{address}")
+    return {
+        "addresses": [glide.NodeAddress(str(url.hostname), url.port or 0)],
+        "use_tls": url.scheme == "rediss",
+        "credentials": url.password and glide.ServerCredentials(url.password, url.username),
+        "request_timeout": PATIENCE_MS,
+    }
+
+
 @functools.cache
 def valkey_blocks(address: str, callers: int) -> Blocks:
     """redis-py lets a lone caller read its own answers. GLIDE pipelines the commands of many callers."""
-    host, port = address.rsplit(":", 1)
     if callers == 1:
+        host, port = address.rsplit(":", 1)
         direct = redis.Redis(host, int(port), single_connection_client=True)
         execute: Callable[..., object] = direct.execute_command
         return functools.partial(ValkeyLock, lambda command: execute(*command))
-    options = glide_sync.GlideClientConfiguration(
-        [glide_sync.NodeAddress(host, int(port))], request_timeout=PATIENCE_MS
-    )
+    options = glide_sync.GlideClientConfiguration(**glide_options(address))
     return functools.partial(ValkeyLock, glide_sync.GlideClient.create(options).custom_command)
 
 
@@ -104,14 +117,14 @@ direct_clients: dict[str, redis.asyncio.Redis] = {}
 
 async def async_valkey_blocks(address: str, callers: int) -> AsyncBlocks:
     """Chooses the library as valkey_blocks does."""
-    host, port = address.rsplit(":", 1)
     if callers == 1:
+        host, port = address.rsplit(":", 1)
         if address not in direct_clients:
             direct_clients[address] = redis.asyncio.Redis(host=host, port=int(port), single_connection_client=True)
         execute: Callable[..., Awaitable[object]] = direct_clients[address].execute_command
         return functools.partial(AsyncValkeyLock, lambda command: execute(*command))
     if address not in glide_clients:
-        options = glide.GlideClientConfiguration([glide.NodeAddress(host, int(port))], request_timeout=PATIENCE_MS)
+        options = glide.GlideClientConfiguration(**glide_options(address))
         glide_clients[address] = await glide.GlideClient.create(options)
     return functools.partial(AsyncValkeyLock, glide_clients[address].custom_command)
 
@@ -137,34 +150,46 @@ def async_blocks(library: str, address: str) -> AsyncBlocks:
     return lambda key: ours.lock(key, lease=LEASE)
 
 
-def with_threads(lock: Blocks, callers: int, seconds: float) -> float:
+def keys_of(caller: int, variant: str) -> Iterator[str]:
+    if variant == "new-key":
+        return map("speed/new/{}".format, NEW_KEYS)
+    return itertools.repeat(f"speed/{caller}")
+
+
+def with_threads(lock: Blocks, variant: str, callers: int, seconds: float) -> float:
     starts: list[float] = []
     ready = threading.Barrier(callers, lambda: starts.append(time.monotonic()), timeout=30)
 
-    def call(key: str) -> int:
+    def call(caller: int) -> int:
+        keys = keys_of(caller, variant)
         ready.wait()
         count, end = 0, starts[0] + seconds
         while count == 0 or time.monotonic() < end:
-            with lock(key):
+            with lock(next(keys)):
                 count += 1
+                if variant == "hold":
+                    time.sleep(LONG_HOLD)
         return count
 
     with ThreadPoolExecutor(callers) as pool:
-        return sum(pool.map(call, (f"speed/{i}" for i in range(callers)))) / (time.monotonic() - starts[0])
+        return sum(pool.map(call, range(callers))) / (time.monotonic() - starts[0])
 
 
-async def with_tasks(library: str, address: str, callers: int, seconds: float) -> float:
+async def with_tasks(library: str, address: str, variant: str, callers: int, seconds: float) -> float:
     lock = await async_valkey_blocks(address, callers) if library == "valkey" else async_blocks(library, address)
     start = time.monotonic()
 
-    async def call(key: str) -> int:
+    async def call(caller: int) -> int:
+        keys = keys_of(caller, variant)
         count, end = 0, start + seconds
         while count == 0 or time.monotonic() < end:
-            async with lock(key):
+            async with lock(next(keys)):
                 count += 1
+                if variant == "hold":
+                    await asyncio.sleep(LONG_HOLD)
         return count
 
-    return sum(await asyncio.gather(*(call(f"speed/{i}") for i in range(callers)))) / (time.monotonic() - start)
+    return sum(await asyncio.gather(*map(call, range(callers)))) / (time.monotonic() - start)
 
 
 def contend(library: str, address: str, end: float) -> tuple[int, float]:
@@ -220,16 +245,17 @@ def main() -> None:
     answer(f"Python {platform.python_version()}, {libraries}, psycopg {psycopg.__version__}")
     with asyncio.Runner() as loop:
         for line in sys.stdin:
-            style, library, address, count, ms = line.split()
+            full_style, library, address, count, ms = line.split()
+            style, _, variant = full_style.partition("/")
             callers, seconds, worst = int(count), int(ms) / 1000, 0.0
             if style == "hot":
                 rate, worst = with_processes(library, address, callers, seconds)
             elif style == "tasks":
-                rate = loop.run(with_tasks(library, address, callers, seconds))
+                rate = loop.run(with_tasks(library, address, variant, callers, seconds))
             elif library == "valkey":
-                rate = with_threads(valkey_blocks(address, callers), callers, seconds)
+                rate = with_threads(valkey_blocks(address, callers), variant, callers, seconds)
             else:
-                rate = with_threads(blocks(library, address), callers, seconds)
+                rate = with_threads(blocks(library, address), variant, callers, seconds)
             answer(f"{rate} {worst * 1000}")
         for client in direct_clients.values():
             loop.run(client.aclose())

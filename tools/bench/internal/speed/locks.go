@@ -34,7 +34,11 @@ func Dial(ctx context.Context, library, addrs string) (Client, error) {
 	case "stile-exit":
 		return stile(ctx, addrs, client.FreeAfterExit(0))
 	case "valkey":
-		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}}, 0)
+		options, err := valkey.ParseURL(valkeyURL(addrs))
+		if err != nil {
+			return nil, err
+		}
+		return valkeyLock(ctx, options, 0)
 	case "valkey-wait":
 		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}}, 2)
 	case "sentinel":
@@ -47,6 +51,13 @@ func Dial(ctx context.Context, library, addrs string) (Client, error) {
 		return etcd(ctx, addrs)
 	}
 	return nil, fmt.Errorf("there is no library %q", library)
+}
+
+func valkeyURL(addr string) string {
+	if strings.Contains(addr, "://") {
+		return addr
+	}
+	return "redis://" + addr
 }
 
 func stile(ctx context.Context, addrs string, options ...client.Option) (Client, error) {

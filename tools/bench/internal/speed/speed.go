@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,8 @@ const (
 	setSize = 8
 	// hold is how long a caller keeps the hot key. In an empty block two holders would hardly meet.
 	hold = 20 * time.Microsecond
+	// longHold is how long a block of the variant "hold" sleeps.
+	longHold = time.Millisecond
 )
 
 var errTwoHolders = errors.New("two callers held the key at the same time")
@@ -80,6 +83,7 @@ type group struct {
 	client  Client
 	blocks  []Block
 	holders atomic.Int32 // of the hot key
+	newKeys atomic.Int64 // that have been used
 }
 
 // connect adds callers. Those of the hot key stand for several machines, so each has its own client.
@@ -135,6 +139,13 @@ func (g *group) call(ctx context.Context, caller int, worst *time.Duration, fail
 	switch g.style {
 	case "tasks":
 		return func() error { return block(ctx, keys[:1], func() {}) }
+	case "tasks/new-key":
+		return func() error {
+			keys[0] = "speed/new/" + strconv.FormatInt(g.newKeys.Add(1), 10)
+			return block(ctx, keys[:1], func() {})
+		}
+	case "tasks/hold":
+		return func() error { return block(ctx, keys[:1], func() { time.Sleep(longHold) }) }
 	case "set":
 		return func() error { return block(ctx, keys, func() {}) }
 	case "nested":

@@ -60,6 +60,23 @@ func TestStylesHoldTheirKeys(t *testing.T) {
 	}
 }
 
+func TestNewKeysStayNewInTheNextTurn(t *testing.T) {
+	var used []string
+	g, _ := groupOf("tasks/new-key", func(_ context.Context, keys []string, _ func()) error {
+		used = append(used, keys...)
+		return nil
+	})
+	for range 2 {
+		_, _, err := g.turn(t.Context(), 1, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(used) != 2 || used[0] == used[1] {
+		t.Errorf("two turns have used %q", used)
+	}
+}
+
 func TestWrongLines(t *testing.T) {
 	for line, says := range map[string]string{
 		"tasks stile":                  "the line",

@@ -111,6 +111,9 @@ func (r *round) turn(c comparison, in situation, s side) (result turnResult, err
 	if in.hot {
 		t.style = "hot"
 	}
+	if in.variant != "" {
+		t.style += "/" + in.variant
+	}
 	if t.addr, err = r.stage.address(s.servers, services[s.servers](r)); err != nil {
 		return result, err
 	}

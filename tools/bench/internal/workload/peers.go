@@ -39,8 +39,9 @@ type side struct {
 type situation struct {
 	name    string
 	callers int
-	far     bool // behind the relay
-	hot     bool // all want one key
+	far     bool   // behind the relay
+	hot     bool   // all want one key
+	variant string // of the style: "new-key" or "hold"
 
 	// cpu is the greatest ratio of the clients' CPU times for a pair; with 0 they are not measured.
 	// The threads of the speed program must outlive a turn, as those of Go do.
@@ -83,6 +84,8 @@ var (
 		valkeyOnDisk.servers:       func(r *round) server { return onDisk(r.Valkey, 1) },
 		valkeyWithReplicas.servers: func(r *round) server { return onDisk(r.Valkey, 3) },
 		redisPyLock.servers:        func(r *round) server { return onDisk(r.Redis, 1) },
+		viaAccount.servers:         (*round).stileWithAccount,
+		valkeyWithUser.servers:     (*round).valkeyWithUser,
 		baselineAlone.servers:      func(r *round) server { return r.stile(1).of(r.Baseline) },
 		baselineOfThree.servers:    func(r *round) server { return r.stile(3).of(r.Baseline) },
 

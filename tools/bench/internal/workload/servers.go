@@ -27,6 +27,7 @@ type server struct {
 	prepare func(dir string, c *rig.Cluster) error
 	ready   func(context.Context, *rig.Cluster) bool
 	active  func(context.Context, *rig.Cluster) *rig.Node // returns nil while there is none
+	url     func(addr string) string                      // what a client gets instead of the address
 	end     os.Signal                                     // for a server that must not be killed
 }
 

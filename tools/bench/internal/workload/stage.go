@@ -24,6 +24,7 @@ type stage struct {
 	relays   map[string]*relay.Relay // by their targets
 	programs map[string]*program
 	delay    time.Duration // of the relays
+	secrets  *secrets      // nil until a workload needs TLS
 	stops    []func()
 }
 
@@ -54,6 +55,9 @@ func (s *stage) address(name string, of server) (string, error) {
 	n, err := of.activeNode(s.ctx, s.clusters[name])
 	if err != nil {
 		return "", err
+	}
+	if of.url != nil {
+		return of.url(n.Listen), nil
 	}
 	return n.Listen, nil
 }
@@ -104,6 +108,9 @@ func (s *stage) program(command []string) (*program, error) {
 	}
 	cmd := exec.CommandContext(s.ctx, command[0], command[1:]...)
 	cmd.Env, cmd.Stderr = append(rig.Environ(), "PYTHONPATH=client/python/src"), os.Stderr
+	if s.secrets != nil {
+		cmd.Env = append(cmd.Env, "SSL_CERT_FILE="+s.secrets.caFile(), "NODE_EXTRA_CA_CERTS="+s.secrets.caFile())
+	}
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr); err != nil {

@@ -13,6 +13,8 @@ import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.LockSupport;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
@@ -24,8 +26,16 @@ import org.redisson.config.Config;
  */
 public final class Speed {
   private static final Duration LEASE = Duration.ofSeconds(30);
+  private static final Duration LONG_HOLD = Duration.ofMillis(1);
+  private static final AtomicLong NEW_KEYS = new AtomicLong();
 
-  private interface Block {
+  /** Runs the work while it holds the key. */
+  interface Block {
+    void run(String key, Runnable work) throws InterruptedException;
+  }
+
+  /** What a caller repeats, given its own key. */
+  private interface Pair {
     void run(String key) throws InterruptedException;
   }
 
@@ -58,8 +68,18 @@ public final class Speed {
       String name = String.join(" ", words[1], words[2], words[3]);
       Block block = blocks.computeIfAbsent(name, unused -> open(words[1], words[2], callers));
       long nanos = TimeUnit.MILLISECONDS.toNanos(Long.parseLong(words[4]));
-      System.out.println(blocksPerSecond(block, callers, nanos) + " 0");
+      System.out.println(blocksPerSecond(pairOf(words[0], block), callers, nanos) + " 0");
     }
+  }
+
+  private static Pair pairOf(String style, Block block) {
+    return switch (style) {
+      case "threads/new-key" ->
+          _ -> block.run("speed/new/" + NEW_KEYS.incrementAndGet(), () -> {});
+      case "threads/hold" ->
+          key -> block.run(key, () -> LockSupport.parkNanos(LONG_HOLD.toNanos()));
+      default -> key -> block.run(key, () -> {});
+    };
   }
 
   private static String version(String artifact) throws IOException {
@@ -74,30 +94,31 @@ public final class Speed {
   private static Block open(String library, String address, int callers) {
     if (library.equals("valkey")) {
       return callers == 1
-          ? ValkeyLock.forOneCaller(address, LEASE)::accept
-          : ValkeyLock.forManyCallers(address, LEASE)::accept;
+          ? ValkeyLock.forOneCaller(address, LEASE)
+          : ValkeyLock.forManyCallers(address, LEASE);
     }
     if (!library.equals("redis")) {
       Stile stile = Stile.builder(address).fastRelease(library.equals("stile-fast")).connect();
       var options = LockOptions.defaults().withLease(LEASE);
-      return key -> stile.runLocked(key, options, lock -> {});
+      return (key, work) -> stile.runLocked(key, options, _ -> work.run());
     }
     var config = new Config();
     config.useSingleServer().setAddress("redis://" + address);
     RedissonClient redisson = Redisson.create(config);
-    return key -> {
+    return (key, work) -> {
       RLock lock = redisson.getLock(key);
       lock.lock(LEASE.toSeconds(), TimeUnit.SECONDS);
+      work.run();
       lock.unlock();
     };
   }
 
-  private static double blocksPerSecond(Block block, int callers, long nanos) throws Exception {
+  private static double blocksPerSecond(Pair pair, int callers, long nanos) throws Exception {
     var end = new CompletableFuture<Long>();
     var tasks = new ArrayList<FutureTask<Long>>();
     for (int i = 0; i < callers; i++) {
       String key = "speed/" + i;
-      var task = new FutureTask<>(() -> repeat(block, key, end.get()));
+      var task = new FutureTask<>(() -> repeat(pair, key, end.get()));
       tasks.add(task);
       new Thread(task).start();
     }
@@ -110,10 +131,10 @@ public final class Speed {
     return count * 1e9 / (System.nanoTime() - start);
   }
 
-  private static long repeat(Block block, String key, long end) throws InterruptedException {
+  private static long repeat(Pair pair, String key, long end) throws InterruptedException {
     long count = 0;
     do {
-      block.run(key);
+      pair.run(key);
       count++;
     } while (System.nanoTime() - end < 0);
     return count;
