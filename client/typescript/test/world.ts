@@ -251,8 +251,7 @@ export class World {
 			}
 		}
 		for (const conn of machine.writes.splice(0)) {
-			const data = conn.out;
-			conn.out = "";
+			const data = conn.takeOutput();
 			this.later(() => this.deliver(conn, data));
 		}
 	}

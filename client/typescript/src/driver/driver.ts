@@ -389,10 +389,10 @@ export class Driver {
 		this.flushes = false;
 		for (let conn = this.machine.writes.shift(); conn; conn = this.machine.writes.shift()) {
 			const socket = this.links.get(conn)?.socket;
+			const bytes = conn.takeOutput();
 			if (socket?.writable) {
-				socket.write(conn.out, "latin1", tellWritten(socket, this.writers.get(conn)));
+				socket.write(bytes, "latin1", tellWritten(socket, this.writers.get(conn)));
 			}
-			conn.out = "";
 		}
 		if (this.writers.size > 0) {
 			this.writers = new Map(); // see Machine.copyTables
