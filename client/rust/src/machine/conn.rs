@@ -82,6 +82,8 @@ pub(super) struct Conn {
     pub profiles: Profiles,
     pub input: Lines,
     pub output: Vec<u8>,
+    /// The rotation has chosen it since its last write (SPEC.md 13.4).
+    pub has_turn: bool,
     /// When the latest request was sent that has an answer. Later grants began after it.
     pub last_answered: Time,
     pub read_at: Option<Time>,
@@ -111,6 +113,7 @@ impl Conn {
             profiles: Profiles::default(),
             input: Lines::default(),
             output: Vec::new(),
+            has_turn: false,
             last_answered: now,
             read_at: None,
             pinged_at: None,

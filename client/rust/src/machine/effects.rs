@@ -56,7 +56,10 @@ impl Machine {
     /// Returns the connections that have bytes to send, for the driver to take.
     pub fn outputs(&mut self) -> impl Iterator<Item = (ConnId, &mut Vec<u8>)> {
         let conns = self.pool.endpoints.iter_mut().filter_map(|endpoint| endpoint.conn.as_mut());
-        conns.filter(|conn| !conn.output.is_empty()).map(|conn| (conn.id, &mut conn.output))
+        conns.filter(|conn| !conn.output.is_empty()).map(|conn| {
+            conn.has_turn = false;
+            (conn.id, &mut conn.output)
+        })
     }
 
     /// Whether the driver has more to do before the next deadline than to write.

@@ -113,12 +113,23 @@ impl Pool {
 
     /// Returns the usable connections from the cursor on: either the spares or the others.
     pub fn rotation(&self, spares: bool) -> impl Iterator<Item = &Conn> {
-        let (before, after) = self.endpoints.split_at(self.cursor.min(self.endpoints.len()));
+        let (before, after) = self.endpoints.split_at(self.start());
         let chosen = after.iter().chain(before).filter(move |e| !e.further && e.spare == spares);
         chosen.filter_map(Endpoint::usable)
     }
 
+    /// Returns where the rotation begins. A connection keeps its turn until it is written, so the
+    /// acquires of a moment share one write.
+    fn start(&self) -> usize {
+        let cursor = self.cursor.min(self.endpoints.len());
+        let previous = self.endpoints[..cursor].last().and_then(Endpoint::usable);
+        let keeps_turn = previous.is_some_and(|conn| conn.has_turn && conn.has_room_for(1));
+        cursor - usize::from(keeps_turn)
+    }
+
+    /// The acquires after the next write of this connection begin behind it.
     pub fn move_cursor_past(&mut self, id: ConnId) {
+        self.open(id).has_turn = true;
         self.cursor = self.endpoints.iter().take_while(|e| e.id() != Some(id)).count() + 1;
     }
 
