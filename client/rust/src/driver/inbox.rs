@@ -2,7 +2,6 @@
 //! then stays in the cache of the driver's core, and nobody waits for its mutex.
 
 use std::collections::VecDeque;
-use std::process;
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -66,8 +65,10 @@ pub(crate) struct Inbox {
     pub driver_is_task: bool,
     /// The client is closed, so the driver may be gone.
     pub is_closed: bool,
-    /// The process in which the driver runs.
-    pub pid: u32,
+    /// This process is the child of a `fork`, as far as `fork_guard` was asked.
+    pub has_forked: bool,
+    /// Unlike the id of the process, it costs no system call. It tells of each `fork` only once.
+    fork_guard: forkguard::Guard,
 }
 
 /// When a caller writes its requests itself, instead of leaving them to the driver's next batch.
@@ -89,7 +90,8 @@ impl Inbox {
             own_writes: 0,
             driver_is_task: false,
             is_closed: false,
-            pid: process::id(),
+            has_forked: false,
+            fork_guard: forkguard::new(),
         }
     }
 
@@ -101,8 +103,14 @@ impl Inbox {
         }
     }
 
-    /// Whether a caller in this process may leave an input to the driver.
-    pub fn is_open_to(&self, process: u32) -> bool {
-        !self.is_closed && self.pid == process && self.inputs.len() < MAX_INPUTS
+    /// Whether this process is the child of a `fork`, which lacks the driver.
+    pub fn is_in_child(&mut self) -> bool {
+        self.has_forked |= self.fork_guard.detected_fork();
+        self.has_forked
+    }
+
+    /// Whether a caller may leave an input to the driver.
+    pub fn is_open(&mut self) -> bool {
+        !self.is_closed && !self.is_in_child() && self.inputs.len() < MAX_INPUTS
     }
 }

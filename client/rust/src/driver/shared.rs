@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
@@ -191,11 +190,10 @@ impl Shared {
 
     /// Leaves an input to the driver, unless this caller would write its request itself.
     pub fn post(&self, time: Time, own_write: OwnWrite, input: Input) {
-        let process = process::id();
         let mut inbox = self.inbox();
-        if inbox.may_write(own_write) || !inbox.is_open_to(process) {
+        if inbox.may_write(own_write) || !inbox.is_open() {
             drop(inbox);
-            _ = self.apply_in(process, own_write, |machine| input.run(machine));
+            _ = self.apply(own_write, |machine| input.run(machine));
             return;
         }
         inbox.inputs.push_back((time, input));
@@ -212,18 +210,9 @@ impl Shared {
         own_write: OwnWrite,
         input: impl FnOnce(&mut Machine) -> T,
     ) -> Result<T> {
-        self.apply_in(process::id(), own_write, input)
-    }
-
-    fn apply_in<T>(
-        &self,
-        process: u32,
-        own_write: OwnWrite,
-        input: impl FnOnce(&mut Machine) -> T,
-    ) -> Result<T> {
         let mut state = self.lock_now();
         let State { machine, driver_due, .. } = &mut *state;
-        if self.inbox().pid != process {
+        if self.inbox().is_in_child() {
             // No driver would end a call here, and the connections are the parent's (SPEC.md 9.8).
             machine.forked();
             _ = self.closed.set(());
