@@ -5,6 +5,7 @@ import type { Conn, Request } from "../src/machine/conn.js";
 import { type Entry, List, SmallSet } from "../src/machine/list.js";
 import { Turns } from "../src/machine/pool.js";
 import { FastRelease } from "../src/machine/second-try.js";
+import { TokenMap } from "../src/machine/token-map.js";
 import { dice, World } from "./world.js";
 
 test("a List and a SmallSet have the items of a Set, in the same order", () => {
@@ -30,6 +31,28 @@ test("a List and a SmallSet have the items of a Set, in the same order", () => {
 		}
 		assert.deepEqual([list.size, list.toArray()], [expected.size, [...expected]]);
 		assert.deepEqual([small.size, small.items], [expected.size, [...expected]]);
+	}
+});
+
+test("a TokenMap has the entries of a Map, also of tokens that end in the same digits", () => {
+	const roll = dice(3);
+	const tokens = ["7", "100000007", "200000007", "18446744073700000007", "8", "100000008"];
+	const expected = new Map<string, number>();
+	const map = new TokenMap<number>();
+	for (let step = 0; step < 1000; step++) {
+		const token = tokens[roll(tokens.length)] as string;
+		if (roll(2) === 0) {
+			map.delete(token);
+			expected.delete(token);
+		} else {
+			map.set(token, step);
+			expected.set(token, step);
+		}
+		map.copyTables();
+		for (const token of tokens) {
+			assert.deepEqual([map.has(token), map.get(token)], [expected.has(token), expected.get(token)]);
+		}
+		assert.deepEqual([map.size, new Set(map.values())], [expected.size, new Set(expected.values())]);
 	}
 });
 

@@ -8,6 +8,7 @@ import type { Keep, KeepHost } from "./keep.js";
 import { nextRenewal, type RenewedGrant, renew, renewalFailed } from "./renewal.js";
 import { withLength } from "./shortened.js";
 import { Timer, type Timers } from "./timers.js";
+import type { TokenMap } from "./token-map.js";
 import * as wire from "./wire.js";
 
 /** The part of a lease that the client counts on, since its clock may be slow (SPEC.md 7.4). */
@@ -21,7 +22,7 @@ export const CLOSED = "the client was closed";
 /** What a held lock and its requests need of the machine. */
 export interface HeldHost extends DeliveryHost, KeepHost {
 	readonly leases: Timers;
-	readonly grants: Map<string, Grant>;
+	readonly grants: TokenMap<Grant>;
 	readonly unreleased: Set<Grant>;
 	readonly troubles: number;
 	forget(token: string): void;

@@ -14,6 +14,7 @@
  * - warning.ts: the count in place of many similar warnings (13.34)
  * - timers.ts: what is due
  * - list.ts: a list and a set that allocate little
+ * - token-map.ts: a table of tokens
  * - wire.ts: the lines of the protocol (2 to 5), and what an answer says of a holder (4.9)
  *
  * Connections:
@@ -72,6 +73,7 @@ import { FastRelease, FastReleases } from "./second-try.js";
 import type { Settings } from "./settings.js";
 import { ShortenedLeases } from "./shortened.js";
 import { Timer, Timers } from "./timers.js";
+import { TokenMap } from "./token-map.js";
 import * as wire from "./wire.js";
 
 const MAX_CALLS = 100_000;
@@ -102,13 +104,13 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	readonly owed = new Set<Delivery>(); // releases whose callers have had their error
 	readonly fastReleases = new FastReleases();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
-	grants = new Map<string, Grant>(); // held locks, by token
+	readonly grants = new TokenMap<Grant>(); // held locks
 	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
 	readonly shortened = new ShortenedLeases((message) => this.log("warn", message));
 
-	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
-	private past = new Set<string>();
-	private olderPast = new Set<string>();
+	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Map is slow.
+	private past = new TokenMap<true>();
+	private olderPast = new TokenMap<true>();
 	private nonces = 0;
 	private readonly longWaits: LongWaits;
 	// An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
@@ -262,10 +264,10 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	/** Removes a grant. Its token is remembered for a while, in case a server sends it twice. */
 	forget(token: string): void {
 		this.grants.delete(token);
-		this.past.add(token);
+		this.past.set(token, true);
 		if (this.past.size > PAST_GRANTS) {
 			this.olderPast = this.past;
-			this.past = new Set();
+			this.past = new TokenMap();
 			this.copyTables();
 		}
 	}
@@ -284,7 +286,7 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 			return; // large tables are rarely rehashed, and slow to copy
 		}
 		this.orders = new Map(this.orders);
-		this.grants = new Map(this.grants);
+		this.grants.copyTables();
 		this.fastReleases.copyTables();
 		for (const { conn } of this.pool.endpoints) {
 			conn?.copyTables();
