@@ -21,8 +21,8 @@ const ASCII = /^[ -~]*$/;
 const NONCE = /^[A-Za-z0-9_-]{1,32}$/;
 const TOKEN = "[1-9][0-9]{0,19}";
 const SECONDS = "(?:0|[1-9][0-9]{0,8})(?:\\.[0-9]{1,3})?";
-/** A grant, a keep, a record or a release: op, key, token and lease. Later fields are ignored. */
-const WITH_TOKEN = new RegExp(`^([AKFR]) (${BYTE}{1,255}) (${TOKEN})(?: (${SECONDS}))?(?: ${BYTE}+)*$`);
+/** A grant, a keep, a record or a release: op, key, token and, except in a release, the lease. Later fields are ignored. */
+const WITH_TOKEN = new RegExp(`^(?:R ${BYTE}{1,255} ${TOKEN}|[AKF] ${BYTE}{1,255} ${TOKEN} ${SECONDS})(?: ${BYTE}+)*$`);
 /** A holder: key, token, lease, number of holders, and perhaps a value. */
 const HOLDER = new RegExp(`^W (${BYTE}{1,255}) (${TOKEN}) (${SECONDS}) ([1-9][0-9]{0,8})(?: (=${BYTE}*))?(?: ${BYTE}+)*$`);
 const VALUE = /^=(?:[^~]|~[>-`]){1,255}$/;
@@ -155,18 +155,25 @@ const isOp = (field: string | undefined): field is string => field !== undefined
 
 /** Returns undefined for a malformed line. */
 export function parseAnswer(line: string): Answer | undefined {
-	const match = WITH_TOKEN.exec(line);
-	if (!match) {
+	// The fields are cut out by hand, because `exec` would allocate an array for them.
+	if (!WITH_TOKEN.test(line)) {
 		return parseRare(line);
 	}
-	const { 1: op = "", 2: key = "", 3: token = "", 4: lease } = match;
-	if (key === "?" || !fits64Bits(token) || (op !== "R" && !lease)) {
-		return undefined;
+	const op = line.charAt(0);
+	const keyEnd = line.indexOf(" ", 2);
+	const tokenEnd = endOfField(line, keyEnd + 1);
+	const answer = new Answer(op, op, line.slice(2, keyEnd));
+	answer.token = line.slice(keyEnd + 1, tokenEnd);
+	if (op !== "R") {
+		const lease = line.slice(tokenEnd + 1, endOfField(line, tokenEnd + 1));
+		answer.leaseMs = Math.round(Number(lease) * 1000);
 	}
-	const answer = new Answer(op, op, key);
-	answer.token = token;
-	answer.leaseMs = op === "R" ? 0 : Math.round(Number(lease) * 1000);
-	return answer;
+	return answer.key !== "?" && fits64Bits(answer.token) ? answer : undefined;
+}
+
+function endOfField(line: string, start: number): number {
+	const space = line.indexOf(" ", start);
+	return space < 0 ? line.length : space;
 }
 
 function parseRare(line: string): Answer | undefined {
