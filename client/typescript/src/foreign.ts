@@ -69,7 +69,7 @@ function tell(this: AbortSignal): void {
 	}
 }
 
-function doNothing(): void {}
+export function doNothing(): void {}
 
 /** Listens until the returned function is called. Calls share one listener on a signal, as Node warns of more than ten. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {

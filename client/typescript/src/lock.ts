@@ -1,18 +1,17 @@
 /** The handle of a lock that this program holds. */
 
+import { Caller, ended } from "./caller.js";
 import { clearTimeout, monotonic, setTimeout } from "./driver/clock.js";
 import type { Driver } from "./driver/driver.js";
 import { Report } from "./driver/hook.js";
 import { warningsPrinted } from "./driver/log.js";
-import { ClosedError, LeaseLostError, StileError } from "./errors.js";
+import { ClosedError, LeaseLostError, type StileError } from "./errors.js";
 import type { Emit } from "./events.js";
-import { isError, messageOf } from "./foreign.js";
+import { doNothing, isError, messageOf } from "./foreign.js";
 import { checkResult } from "./lazy.js";
-import type { Notify } from "./machine/call.js";
 import { ResumedGrant } from "./machine/claim.js";
 import type { Grant } from "./machine/grant.js";
 import { Keep } from "./machine/keep.js";
-import type { Entry } from "./machine/list.js";
 import { FastRelease } from "./machine/second-try.js";
 import { toLease, toValue } from "./options.js";
 import { Overrun, watchUsing } from "./overrun.js";
@@ -255,13 +254,15 @@ export class Lock implements AsyncDisposable {
 	release(): Promise<void> {
 		if (!this.held || this.#released) {
 			this.#driver.enter(); // after a loss the process may end, so that release can't wait
-			return this.#releaseOnce(false);
+			const released = this.#releaseOnce(false);
+			released.catch(doNothing); // no unhandled rejection if the caller does not wait
+			return released;
 		}
 		const released = this.#endSoon(() => this.#release(false));
 		// After a stack overflow nothing is postponed, and the caller may try again.
 		if (this.#isEnding) {
 			this.#released = released;
-			released.catch(() => {}); // no unhandled rejection if the caller does not wait
+			released.catch(doNothing);
 		}
 		return released;
 	}
@@ -287,10 +288,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	#releaseOnce(isFast: boolean): Promise<void> {
-		if (!this.#released) {
-			this.#released = this.#release(isFast);
-			this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
-		}
+		this.#released ??= this.#release(isFast);
 		return this.#released;
 	}
 
@@ -304,6 +302,10 @@ export class Lock implements AsyncDisposable {
 		if (!fastRelease || this.#released || !this.#grant.mayReleaseFast(monotonic())) {
 			return this.#releaseOnce(fastRelease); // a block that waits may end before the answer too, after RELEASE_WAIT
 		}
+		return this.#releaseFast();
+	}
+
+	#releaseFast(): Promise<void> {
 		return new Promise((resolve, reject) => {
 			let isWritten = false;
 			this.#releaseOnce(true).then(resolve, (error: StileError) => (isWritten ? this.#failedLate(error) : reject(error)));
@@ -360,35 +362,38 @@ export class Lock implements AsyncDisposable {
 				throw this.#loss.reason;
 			});
 		}
-		const released = ended<void>(this.#driver, (resolve, reject) => {
-			const notify: Notify = (error) => {
-				if (!error) {
-					resolve();
-					return;
-				}
-				if (error instanceof LeaseLostError) {
-					this.#loss.report?.lost(error);
-				}
-				reject(error);
-			};
+		const caller = new Caller<void>(this.#driver);
+		if (caller.enlist()) {
 			const { fastReleases } = this.#driver.machine;
 			// The R of a resumed lock waits for its claim's record, so the next acquire can't follow it (SPEC.md 13.22).
 			const mayBePassed = isFast || this.#grant instanceof ResumedGrant;
-			const delivery = new FastRelease(fastReleases, this.#grant, notify, mayBePassed);
+			const delivery = new FastRelease(fastReleases, this.#grant, (error) => this.#delivered(caller, error), mayBePassed);
 			if (!held) {
 				delivery.list(); // the caller hears of the loss without waiting
 			}
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
-		});
+		}
+		const released = caller.promise;
 		if (held) {
 			return released;
 		}
 		this.#wasLostAtRelease = true;
 		this.#driver.flush(); // the error may end the process
-		const attempted = released.catch(() => {});
+		const attempted = released.catch(doNothing);
 		const reportLoss = () => Promise.reject(this.#loss.reason);
 		// The caller of a closed client waits, because its process is about to exit (SPEC.md 13.31).
 		return this.#driver.machine.closed ? attempted.then(reportLoss) : reportLoss();
+	}
+
+	#delivered(caller: Caller<void>, error: StileError | undefined): void {
+		if (!error) {
+			caller.resolve();
+			return;
+		}
+		if (error instanceof LeaseLostError) {
+			this.#loss.report?.lost(error);
+		}
+		caller.reject(error);
 	}
 
 	/**
@@ -472,30 +477,6 @@ async function logHiddenLoss(driver: Driver, error: unknown, loss: unknown): Pro
 	if (loss instanceof LeaseLostError && !messageOf(error).includes(loss.message)) {
 		driver.warn("a lock was lost, and its work has failed", `${loss.message}; its work has failed too`);
 		await warningsPrinted();
-	}
-}
-
-/** Waits for a call, or for the failure of the client, and gives the error the caller's stack trace. */
-export async function ended<T>(
-	{ failure }: Driver,
-	begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
-): Promise<T> {
-	let entry: Entry<(error: ClosedError) => void> | undefined;
-	try {
-		return await new Promise((resolve, reject) => {
-			if (failure.signal.aborted) {
-				throw failure.error(false);
-			}
-			entry = failure.callers.add(reject);
-			begin(resolve, reject);
-		});
-	} catch (error) {
-		if (error instanceof StileError) {
-			Error.captureStackTrace(error, ended);
-		}
-		throw error;
-	} finally {
-		failure.callers.delete(entry);
 	}
 }
 

@@ -11,7 +11,7 @@ export class Failure {
 	/** Is set at once, while `tell` waits for the next tick: the error may be a stack overflow. */
 	thrown: { cause: unknown } | undefined;
 	/** The callers that wait. The machine's own lists could miss the call in which the error occurred. */
-	readonly callers = new List<(error: ClosedError) => void>();
+	readonly callers = new List<{ reject(error: ClosedError): void }>();
 	private readonly controller = new AbortController();
 
 	/** Is aborted when the holders and the callers have been told. */
@@ -34,8 +34,8 @@ export class Failure {
 
 	/** Fails the callers first, so that a callback that is still due hands out no lock. */
 	tell(machine: Machine): void {
-		for (const reject of this.callers.toArray()) {
-			reject(this.error(true));
+		for (const caller of this.callers.toArray()) {
+			caller.reject(this.error(true));
 		}
 		const { why } = this;
 		for (const grant of [...machine.grants.values()]) {
