@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"bytes"
 	"errors"
+	"io"
 )
 
 // The sync of a file that has grown also waits for the file system's journal. So the last segment can have
@@ -121,6 +123,21 @@ func appendFiller(b []byte, offset, length int64) []byte {
 		all = append(all, filler...)
 	}
 	return all[:end]
+}
+
+// isUnused reports whether a file has only unused space between two offsets. That space can be larger than the table, so it is
+// read in parts.
+func isUnused(file io.ReaderAt, from, to int64) (bool, error) {
+	want := appendFiller(nil, from, min(readBuffer, to-from)) // readBuffer is a multiple of the filler's length
+	got := make([]byte, len(want))
+	for ; from < to; from += readBuffer {
+		length := min(readBuffer, to-from)
+		_, err := io.ReadFull(io.NewSectionReader(file, from, length), got[:length])
+		if err != nil || !bytes.Equal(got[:length], want[:length]) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // used returns the length of the rest of a file without the unused space at its end. The rest begins at the offset.

@@ -61,10 +61,11 @@ var ErrEmpty = errors.New("its files are missing or empty")
 // Whenever a batch does not fit into the last file, that file grows by ahead bytes more. It loses its unused space
 // when it is closed.
 func Open(disk FS, ahead int64, each func(batch []byte), accept func() error) (*Log, error) {
-	return open(disk, nil, ahead, each, accept)
+	return open(disk, nil, ahead, withCopies(each), accept)
 }
 
 // OpenWithSpare is Open for a log that begins its segments in a [Spare]. Such a log keeps its unused space from one Open to the next.
+// A batch is valid only during the call of each.
 func OpenWithSpare(disk RenamingFS, each func(batch []byte), accept func() error) (*Log, error) {
 	return open(disk, disk, 0, each, accept)
 }

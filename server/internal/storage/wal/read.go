@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -47,10 +48,15 @@ func Read(fs FS, each func(batch []byte)) error {
 	if err != nil {
 		return err
 	}
-	return l.read(each)
+	return l.read(withCopies(each))
 }
 
-// ReadWithSpare is Read for a log with a spare file.
+// withCopies lets each keep the batches.
+func withCopies(each func(batch []byte)) func(batch []byte) {
+	return func(batch []byte) { each(bytes.Clone(batch)) }
+}
+
+// ReadWithSpare is Read for a log with a spare file. A batch is valid only during the call of each.
 func ReadWithSpare(fs RenamingFS, each func(batch []byte)) error {
 	l, err := list(fs)
 	if err != nil {
@@ -77,7 +83,7 @@ func (l *Log) From(index uint64, take func(batch []byte) (more bool)) error {
 			return &CorruptError{s.name(), int(from), err.Error()}
 		}
 		end, err := s.scan(file, from, s.size, func(_ int64, whole []byte) bool {
-			more = take(whole[headerLen:])
+			more = take(bytes.Clone(whole[headerLen:]))
 			return more
 		})
 		switch {
@@ -126,10 +132,7 @@ func (l *Log) read(each func(batch []byte)) error {
 		}
 		l.size, l.truncated = s.size, used(rest, s.size)
 		last := s == l.last()
-		keepsUnused := l.truncated == 0 && s.size > 0 && l.renamer != nil && (last || l.mayEndUnused(s))
 		switch {
-		case keepsUnused:
-			s.unused = int64(len(rest))
 		case len(rest) > 0 && (!last || s.batchAfter(rest, l.truncated)):
 			return &CorruptError{s.name(), int(s.size), "a checksum is wrong, and this is not the end of the log"}
 		case s.size == 0 && last && i == 0 && s.number > 0:
@@ -140,6 +143,7 @@ func (l *Log) read(each func(batch []byte)) error {
 }
 
 // readSegment passes on the batches up to the first invalid one, and returns the rest of the file.
+// It returns nothing if that rest is unused space which the segment keeps.
 func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err error) {
 	file, size, err := content(l.fs, s.name())
 	if err != nil {
@@ -156,7 +160,17 @@ func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err
 	if err != nil {
 		return nil, err
 	}
-	tail := make([]byte, size-synced)
+	mayKeepUnused := s.size > 0 && l.renamer != nil && (s == l.last() || l.mayEndUnused(s))
+	if mayKeepUnused {
+		keeps, err := isUnused(file, s.size, size)
+		if err != nil {
+			return nil, err
+		}
+		if keeps {
+			s.unused = size - s.size
+		}
+	}
+	tail := make([]byte, size-s.unused-synced)
 	_, err = io.ReadFull(io.NewSectionReader(file, synced, size), tail)
 	l.lastWrite = tail[:s.size-synced]
 	return tail[s.size-synced:], err
@@ -176,9 +190,10 @@ type namedFile struct {
 func (f namedFile) ReadAt(b []byte, offset int64) (int, error) { return f.fs.ReadAt(f.name, b, offset) }
 
 // scan calls take for the valid batches between two offsets, each with its header, until it returns false. It
-// returns where the last one ends.
+// returns where the last one ends. A batch is valid only during the call of take.
 func (s *segment) scan(file io.ReaderAt, from, to int64, take func(offset int64, whole []byte) bool) (end int64, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(file, from, to-from), int(min(readBuffer, to-from)))
+	var whole []byte
 	for end = from; to-end >= headerLen; {
 		head, err := r.Peek(headerLen)
 		if err != nil {
@@ -188,7 +203,8 @@ func (s *segment) scan(file io.ReaderAt, from, to int64, take func(offset int64,
 		if length == 0 {
 			break
 		}
-		whole, offset := make([]byte, length), end
+		offset := end
+		whole = slices.Grow(whole[:0], length)[:length]
 		if _, err := io.ReadFull(r, whole); err != nil {
 			return end, cutShort(err)
 		}
