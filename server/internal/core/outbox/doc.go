@@ -16,6 +16,7 @@
 //   - marks.go: how far the replication log is safe
 //   - shard.go: what enters the replication log, and which position an answer waits for
 //   - outbox.go: the answers of one connection, and which of them may leave
+//   - loan.go: the large buffers that the connections share
 //   - grant.go: the lease that a grant tells, and the grants that a release may pass
 //   - undo.go: the grants that no client gets, and the end of a connection
 package outbox

@@ -94,6 +94,7 @@ func (o *Outbox) OpenForChange(pos uint64, r *protocol.Request, code protocol.Co
 	// If a power cut loses the release, the lock returns for the rest of its lease. That gives no second holder, because
 	// the next grant of the key follows in the same file, and waits for its own flush.
 	o.await(pos, true)
+	o.expect(0)
 	return o.lines
 }
 
@@ -119,6 +120,7 @@ func (o *Outbox) appendPostponed(count int) {
 		o.await(g.pos, false)
 		// The client may count the lease from a release that has passed the grant; see PutGrant.
 		lease := leaseLeft(g.lease, g.at, p.passedAt)
+		o.expect(0)
 		g.start = len(o.lines)
 		o.lines = protocol.AppendGrant(o.lines, keys[:g.keyLen], g.Token, lease)
 		g.end = len(o.lines)

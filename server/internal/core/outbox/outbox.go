@@ -15,6 +15,7 @@ type Outbox struct {
 	postponed  postponed
 	wantsFlush bool  // an answer has begun to wait for a flush since the last call of WantsFlush
 	spare      Batch // memory from Reuse
+	loan       *loan // nil unless lines and grants are borrowed
 }
 
 // wait says that lines[start:] may not leave before a position of the log is safe.
@@ -28,6 +29,8 @@ type wait struct {
 type Batch struct {
 	Lines  []byte
 	Grants []Grant // the new grants among the lines, in order
+
+	loan *loan // see Outbox
 }
 
 // maxSpare is the size of the largest buffer that is kept for reuse.
@@ -42,6 +45,7 @@ func (o *Outbox) Open(pos uint64) []byte {
 	if o.marks.durability != contract.Memory {
 		o.awaitCommit(pos)
 	}
+	o.expect(0)
 	return o.lines
 }
 
@@ -122,13 +126,14 @@ func (o *Outbox) endWaits() int {
 
 // Take removes the answers that may leave, and returns them. ready is what Ready has just returned.
 func (o *Outbox) Take(ready int) Batch {
-	lines, grants := o.lines, o.grants
+	lines, grants, loan := o.lines, o.grants, o.loan
 	o.lines, o.grants = o.spare.Lines[:0], o.spare.Grants[:0]
-	o.spare = Batch{}
+	o.spare, o.loan = Batch{}, nil
 	if len(o.waits) == 0 {
-		return Batch{lines, grants}
+		return Batch{lines, grants, loan}
 	}
 	// The answers that still wait move to the start of the new buffer.
+	o.expect(len(lines) - ready)
 	o.lines = append(o.lines, lines[ready:]...)
 	for i := range o.waits {
 		o.waits[i].start -= ready
@@ -142,11 +147,15 @@ func (o *Outbox) Take(ready int) Batch {
 		g.end -= ready
 		o.grants = append(o.grants, g)
 	}
-	return Batch{lines[:ready], grants[:leaving]}
+	return Batch{lines[:ready], grants[:leaving], loan}
 }
 
-// Reuse gives the outbox the memory of a batch that was sent, so that later answers allocate nothing.
+// Reuse gives the outbox the memory of a batch that was sent, so that later answers allocate nothing. The caller must not use
+// the batch afterwards.
 func (o *Outbox) Reuse(sent Batch) {
+	if sent.loan != nil {
+		sent = sent.loan.giveBack(sent)
+	}
 	if cap(sent.Lines) <= maxSpare {
 		o.spare = sent
 	}

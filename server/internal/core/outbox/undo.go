@@ -63,7 +63,7 @@ func (b Batch) WithoutGrants() Batch {
 func (o *Outbox) Stop() Batch {
 	o.Closed = true
 	o.appendPostponed(len(o.postponed.grants))
-	all := Batch{o.lines, o.grants}
+	all := Batch{Lines: o.lines, Grants: o.grants}
 	if len(all.Grants) == 0 {
 		return Batch{}
 	}
@@ -79,7 +79,7 @@ func (o *Outbox) Stop() Batch {
 // Discard closes the outbox, and removes and returns all its answers.
 func (o *Outbox) Discard() Batch {
 	o.appendPostponed(len(o.postponed.grants))
-	all := Batch{o.lines, o.grants}
+	all := Batch{Lines: o.lines, Grants: o.grants}
 	*o = Outbox{Closed: true, marks: o.marks}
 	return all
 }
