@@ -38,7 +38,7 @@ func (s *Shard) apply(c *Change) {
 	g := s.holderWith(lock, c.Token)
 	var fp fingerprint
 	if !c.Nonce.none() {
-		fp = fingerprintOf(c.Key, &c.Nonce)
+		fp = s.fingerprint(c.Key, &c.Nonce)
 	}
 	switch c.Kind {
 	case GrantMade:
@@ -59,11 +59,11 @@ func (s *Shard) apply(c *Change) {
 			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Waited, s.termsOfChange(c), id)
 		}
 		if c.Record {
-			record := s.holderWith(lock, c.Token)
-			if s.setValueOfGrant(record, c.Value); g != nil {
+			finished := s.holderWith(lock, c.Token)
+			if s.setValueOfGrant(finished, c.Value); g != nil {
 				s.reportApplied(g, Released, true, nil, c)
 			}
-			record.record = true
+			finished.flags |= record
 		}
 	case GrantKept:
 		if g != nil {

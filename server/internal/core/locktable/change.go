@@ -117,7 +117,7 @@ func (s *Shard) recordWaiter(r *request) {
 // recordIrreversible records an untie or a soft break, which last as long as the grant.
 func (s *Shard) recordIrreversible(g *grant, c Change) {
 	g.updatedAt = second(s.now) // so that a merge has the grant
-	g.severalSessions = true    // an undone grant would go to its waiter again, without the change
+	g.flags |= severalSessions  // an undone grant would go to its waiter again, without the change
 	if s.cfg.Record {
 		s.changes = append(s.changes, c)
 	}

@@ -33,11 +33,11 @@ func (s *Shard) check() {
 		}
 		holders, least := 0, uint16(math.MaxUint16)
 		for g := range s.grants(lock) {
-			holders, least = holders+1, min(least, g.share)
-			if it := s.leases.at(int(g.leaseSlot)); s.grantAt(it.grant) != g || it.seq != uint32(g.token) || s.lockOf(g) != lock {
+			holders, least = holders+1, min(least, s.shareOf(g))
+			if it := s.leases.at(int(g.leaseSlot)); s.grantAt(it.grant) != g || s.lockOf(g) != lock {
 				s.broken("the lease of %q is in another slot of the heap", s.key(lock))
 			}
-			if id := s.idOf(g); id != nil && (s.grantOf(id) != g || s.requestOf(id) != nil || s.findRequestID(id.fp) != id) {
+			if id := s.idOf(g); id != nil && (s.grantOf(id) != g || s.requestOf(id) != nil || s.findRequestID(s.fingerprintOfID(id, lock)) != id) {
 				s.broken("the request id of a holder of %q is not indexed", s.key(lock))
 			}
 			if s.idOf(g) != nil {
@@ -50,7 +50,7 @@ func (s *Shard) check() {
 		if holders == 0 {
 			least = 0
 		}
-		if holders > int(max(1, least)) || lock.limit != least || s.holderCount(lock) != holders {
+		if holders > int(max(1, least)) || s.limit(lock) != least || s.holderCount(lock) != holders {
 			s.broken("key %q has %d holders, and %d are allowed", s.key(lock), holders, least)
 		}
 		keys, grants = keys+min(1, holders), grants+holders
@@ -67,7 +67,7 @@ func (s *Shard) check() {
 				}
 			}
 			if q.attached.len() > 0 && s.fits(lock, q.attached.items[0].v.share) {
-				if !lock.isReserved {
+				if !q.isReserved {
 					s.broken("key %q is not granted to its first waiter", s.key(lock))
 				}
 				if s.reservation.lasts(s.now) && !s.reservedBefore(lock, uint64(q.attached.items[0].at)) {
@@ -99,7 +99,7 @@ func (s *Shard) check() {
 		if int(r.waitSlot) != i || r.state != queued && r.state != detached {
 			s.broken("slot %d of the waiters is wrong", i)
 		}
-		if id := r.id; id != nil && (s.requestOf(id) != r || s.grantOf(id) != nil || s.findRequestID(id.fp) != id) {
+		if id := r.id; id != nil && (s.requestOf(id) != r || s.grantOf(id) != nil || s.findRequestID(s.fingerprintOfID(id, r.lock)) != id) {
 			s.broken("the request id of a waiter for %q is not indexed", s.key(r.lock))
 		}
 		if r.id != nil {
@@ -122,7 +122,7 @@ func (s *Shard) check() {
 		listed[lock] = true
 	}
 	for lock := range s.locks.All() {
-		if lock.isReserved && !listed[lock] {
+		if q := s.queue(lock); q != nil && q.isReserved && !listed[lock] {
 			s.broken("key %q is reserved but not listed", s.key(lock))
 		}
 	}
@@ -173,7 +173,7 @@ func (s *Shard) check() {
 func (s *Shard) checkStore() {
 	queues, furtherGrants, extras, waitersWithID, unindexed, usesOfExtras := 0, 0, 0, 0, 0, 0
 	for e := range s.extras.All() {
-		usesOfExtras += e.uses
+		usesOfExtras += int(e.uses)
 	}
 	owners := map[slab.Ref]bool{0: true}
 	for lock := range s.locks.All() {
@@ -182,8 +182,8 @@ func (s *Shard) checkStore() {
 		}
 	}
 	for g := range s.allGrants() {
-		owners[g.owner] = true
-		if g.extras != 0 {
+		owners[s.ownerRef(g)] = true
+		if g.flags&hasExtras != 0 {
 			extras++
 		}
 	}

@@ -107,7 +107,7 @@ func (c *copies) same(s *Shard, what string) {
 		if r.id == nil {
 			continue
 		}
-		if of := s.requestOf(s.findRequestID(r.id.fp)); of.owner != r.owner || of.place != r.place && r.place.until > c.active.now {
+		if of := s.requestOf(s.findRequestID(c.active.fingerprintOfID(r.id, r.lock))); of.owner != r.owner || of.place != r.place && r.place.until > c.active.now {
 			c.t.Fatalf("%s: the place of %s is %+v, want %+v", what, c.active.nonceBytes(r.id), of.place, r.place)
 		}
 	}

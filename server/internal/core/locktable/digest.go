@@ -40,13 +40,13 @@ func (s *Shard) Digest(buf []byte) []byte {
 				buf = append(buf, '-')
 			}
 			buf = appendTerms(append(buf, s.nonceBytes(s.idOf(g))...), s.termsOfGrant(g))
-			if g.record {
+			if g.isRecord() {
 				buf = append(buf, " record"...)
 			}
 			if s.isUntied(g) {
 				buf = append(buf, " untied"...)
 			}
-			if g.softBroken {
+			if g.isSoftBroken() {
 				buf = append(buf, " revoked"...)
 			}
 		}

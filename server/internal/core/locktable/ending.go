@@ -40,7 +40,7 @@ func (s *Shard) reportAt(g *grant, how EndKind, finished bool, by []byte, at Tim
 	if s.onEnd == nil {
 		return
 	}
-	if g.record && how != Broken {
+	if g.isRecord() && how != Broken {
 		return // it was reported when it became a record
 	}
 	lock, extras := s.lockOf(g), s.extrasOf(g)

@@ -27,6 +27,14 @@ func fingerprintOf(key []byte, nonce *Nonce) fingerprint {
 	return fp
 }
 
+// fingerprint is fingerprintOf for the requests of this table.
+func (s *store) fingerprint(key []byte, nonce *Nonce) fingerprint {
+	if s.allCollide {
+		return fingerprint{}
+	}
+	return fingerprintOf(key, nonce)
+}
+
 // tokenFingerprint identifies a finished grant without a nonce.
 func tokenFingerprint(key []byte, token uint64) fingerprint {
 	return fingerprint{Hi: uint64(keyHash32(key)) << 32, Lo: token}

@@ -17,24 +17,36 @@ type grant struct {
 	since  Time    // when it was made, on any node
 	holder Session // the last session that got the token in a reply or renewed the lease
 
-	lock   slab.Ref // see lockOf; stays set in an unused lockState.first
-	id     slab.Ref // see idOf
-	owner  slab.Ref // see ownerOfGrant
-	extras slab.Ref // see extrasOf
+	lock  slab.Ref // see lockOf; stays set in an unused lockState.first
+	id    slab.Ref // see idOf
+	terms slab.Ref // names its extras if it has the flag hasExtras, and otherwise its owner
 
 	leaseSlot int32  // the deadline is there; see ends
 	updatedAt uint32 // when the deadline was last set, in seconds; see second
 
-	share           uint16 // how many may hold the key together; 0 for a lock
-	term            uint16 // Shard.term at the time of the grant
-	severalSessions bool   // several sessions know the token: a lost reply does not undo the grant
-	record          bool   // see record.go
-	softBroken      bool   // see softbreak.go
+	term  uint16 // Shard.term at the time of the grant
+	flags grantFlags
+
+	keyLen uint8 // belongs to the lockState, which has no other byte left; stays set like lock
 }
+
+type grantFlags uint8
+
+const (
+	severalSessions grantFlags = 1 << iota // several sessions know the token: a lost reply does not undo the grant
+	record                                 // see record.go
+	softBroken                             // see softbreak.go
+	hasExtras                              // see value.go
+)
+
+func (g *grant) isRecord() bool     { return g.flags&record != 0 }
+func (g *grant) isSoftBroken() bool { return g.flags&softBroken != 0 }
 
 // notify records that the session knows the token.
 func (g *grant) notify(session Session) {
-	g.severalSessions = g.severalSessions || g.holder != session
+	if g.holder != session {
+		g.flags |= severalSessions
+	}
 	g.holder = session
 }
 

@@ -35,7 +35,7 @@ func (s *Shard) Keep(now Time, k Keeper, key []byte, token uint64, lease time.Du
 	}
 	defer s.freeIfUnused(lock)
 	g := s.holderWith(lock, token)
-	if g == nil || g.record || g.softBroken {
+	if g == nil || g.isRecord() || g.isSoftBroken() {
 		return 0, false
 	}
 	limit := s.now + Time(s.maxLeaseOf(k))
@@ -126,7 +126,7 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 		if most <= 0 {
 			return true
 		}
-		if lock := s.reservation.takeKey(); lock != nil {
+		if lock := s.reservation.takeKey(); s.unreserve(lock) {
 			s.grantNext(lock)
 			s.freeIfUnused(lock)
 		}
@@ -159,7 +159,7 @@ func (s *Shard) Next() Time {
 		next = min(next, Time(s.waiters.items[0].at))
 	}
 	if s.leases.len() > 0 {
-		next = min(next, max(s.leases.at(0).deadline+s.leaseExtension, s.reservation.until))
+		next = min(next, max(s.leases.at(0).deadline()+s.leaseExtension, s.reservation.until))
 	}
 	return next
 }
@@ -174,16 +174,20 @@ func (s *Shard) expireOverdue(lock *lockState) {
 	if lock.first.token != 0 && s.isOver(&lock.first) {
 		s.endGrant(&lock.first, Expired, nil)
 	}
-	if lock.limit > 0 && lock.queue != 0 && s.isOver(s.leases.first()) {
-		for i := 0; i < len(s.queue(lock).others); {
-			if g := s.queue(lock).others[i]; s.isOver(g) {
+	q := s.queue(lock)
+	if q == nil {
+		return
+	}
+	if len(q.others) > 0 && s.isOver(s.leases.first()) {
+		for i := 0; i < len(q.others); {
+			if g := q.others[i]; s.isOver(g) {
 				s.endGrant(g, Expired, nil)
 			} else {
 				i++
 			}
 		}
 	}
-	if lock.limit > 0 || lock.isReserved {
+	if q.isReserved || s.limit(lock) > 0 {
 		s.grantNext(lock)
 	}
 }
@@ -199,14 +203,14 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 		freed = max(s.ends(g), s.reservation.until)
 		s.reportStall(g)
 	}
-	if g.softBroken && !g.record && how != Broken {
+	if g.isSoftBroken() && !g.isRecord() && how != Broken {
 		how, by = Broken, s.softBrokenBy[g.token]
 	}
 	counts := how
-	if g.record && how == Expired {
+	if g.isRecord() && how == Expired {
 		counts = Released // as its holder has planned
 	}
-	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.record)
+	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.isRecord())
 	if s.cfg.Record {
 		s.changes = append(s.changes, s.endChange(s.key(lock), g.token, how, by))
 	}
@@ -226,7 +230,7 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 func (s *Shard) finishGrant(g *grant, expired bool) {
 	lock, token := s.lockOf(g), g.token
 	if id := s.clearGrant(g); id != nil {
-		fp := id.fp
+		fp := s.fingerprintOfID(id, lock)
 		s.removeRequestID(id)
 		s.finished.add(s.now, fp, s.now, expired)
 	} else if !expired && s.cfg.Record && s.finished.hasPeers() {
@@ -237,7 +241,7 @@ func (s *Shard) finishGrant(g *grant, expired bool) {
 // ends returns when the lease runs out. A promotion extends all leases at once by
 // leaseExtension, so that its cost does not depend on their number.
 func (s *Shard) ends(g *grant) Time {
-	return s.leases.at(int(g.leaseSlot)).deadline + s.leaseExtension
+	return s.leases.at(int(g.leaseSlot)).deadline() + s.leaseExtension
 }
 
 // inherited reports whether the grant was made before the last promotion.
@@ -259,17 +263,15 @@ func (s *Shard) extend(g *grant, deadline Time) {
 // setGrant adds a holder that fits beside the others. age is how long it has held the key on
 // other nodes, and waited how long it stood in the queue; id may be nil.
 func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age, waited time.Duration, t terms, id *requestID) {
-	g, ref, share := &lock.first, grantRef(lock.ref()), t.share
-	if lock.limit == 0 { // the key was free
-		lock.limit = share
+	g, ref := &lock.first, grantRef(lock.ref())
+	if s.holderCount(lock) == 0 {
 		if s.watchers.anyAsleep() {
 			s.watchers.wake(s.key(lock))
 		}
 	} else {
-		g, ref = s.addHolder(lock, token)
-		lock.limit = min(lock.limit, share)
+		g, ref = s.addHolder(lock, token, t.share)
 	}
-	*g = grant{lock: lock.ref(), token: token, holder: session, since: s.now - Time(age), term: s.term, updatedAt: second(s.now)}
+	*g = grant{lock: lock.ref(), token: token, holder: session, since: s.now - Time(age), term: s.term, updatedAt: second(s.now), keyLen: g.keyLen}
 	s.setIDOfGrant(g, ref, id)
 	s.setTermsOfGrant(g, t, waited)
 	s.additions++
@@ -285,9 +287,13 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 // returns, if any.
 func (s *Shard) clearGrant(g *grant) *requestID {
 	lock, id, ref := s.lockOf(g), s.idOf(g), s.leases.at(int(g.leaseSlot)).grant
+	share := s.shareOf(g)
+	if id != nil {
+		s.unlink(id)
+	}
 	s.leases.remove(g.leaseSlot)
 	s.clearTermsOfGrant(g)
-	if g.softBroken {
+	if g.isSoftBroken() {
 		delete(s.softBrokenBy, g.token)
 	}
 	if len(s.keepers) > 0 {
@@ -296,8 +302,8 @@ func (s *Shard) clearGrant(g *grant) *requestID {
 	if s.watchers.anyAsleep() && s.oldest(lock) == g {
 		s.watchers.wake(s.key(lock))
 	}
-	if lock.limit > 0 {
-		s.removeHolder(g, ref)
+	if share > 0 {
+		s.removeHolder(g, ref, share)
 	} else {
 		g.token, g.id = 0, 0
 	}

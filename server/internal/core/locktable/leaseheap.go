@@ -1,5 +1,7 @@
 package locktable
 
+import "encoding/binary"
+
 // leaseHeap has the deadlines of all grants, in a 4-ary heap like [heap]. Each grant knows its slot.
 // The items have no pointers and are in pages, so that the heap grows without copying them.
 //
@@ -14,9 +16,15 @@ type leaseHeap struct {
 }
 
 type leaseItem struct {
-	deadline Time   // without store.leaseExtension
-	seq      uint32 // the lower bits of the token; they break ties
-	grant    grantRef
+	due   [8]byte // see deadline; the alignment of a Time would make an item a third longer
+	grant grantRef
+}
+
+// deadline is without store.leaseExtension.
+func (it *leaseItem) deadline() Time { return Time(binary.LittleEndian.Uint64(it.due[:])) }
+
+func (it *leaseItem) setDeadline(deadline Time) {
+	binary.LittleEndian.PutUint64(it.due[:], uint64(deadline))
 }
 
 const (
@@ -27,12 +35,20 @@ const (
 	leasesPerPage   = 256
 	spareLeasePages = 4
 
-	// leaseOffset shifts the slots so that the four children of an item share a cache line and a page.
+	// leaseOffset shifts the slots so that the four children of an item share a page.
 	leaseOffset = 3
 )
 
-func (a *leaseItem) before(b *leaseItem) bool {
-	return a.deadline < b.deadline || (a.deadline == b.deadline && a.seq < b.seq)
+// before orders the items by their deadlines, and by their tokens if those are equal.
+func (h *leaseHeap) before(a, b *leaseItem) bool {
+	if a.due == b.due {
+		return h.hasLowerToken(a, b)
+	}
+	return a.deadline() < b.deadline()
+}
+
+func (h *leaseHeap) hasLowerToken(a, b *leaseItem) bool {
+	return h.store.grantAt(a.grant).token < h.store.grantAt(b.grant).token
 }
 
 func (h *leaseHeap) len() int { return h.n }
@@ -57,7 +73,9 @@ func (h *leaseHeap) push(g *grant, ref grantRef, deadline Time) {
 		h.pages = append(h.pages, new([leasesPerPage]leaseItem))
 	}
 	h.n++
-	*h.at(i) = leaseItem{deadline, uint32(g.token), ref}
+	it := h.at(i)
+	it.grant = ref
+	it.setDeadline(deadline)
 	g.leaseSlot = int32(i)
 	if i-h.heaped < maxNewLeases && i > 0 {
 		h.raiseNewest(i)
@@ -71,7 +89,7 @@ func (h *leaseHeap) push(g *grant, ref grantRef, deadline Time) {
 // raiseNewest swaps one of the newest items with the first item if it comes before that.
 func (h *leaseHeap) raiseNewest(i int) {
 	it, first := *h.at(i), *h.at(0)
-	if it.before(&first) {
+	if h.before(&it, &first) {
 		h.put(0, it)
 		h.put(i, first)
 	}
@@ -82,7 +100,7 @@ func (h *leaseHeap) firstNewest() int {
 	first, least := h.heaped, h.at(h.heaped)
 	for i := first + 1; i < h.n; i++ {
 		it := h.at(i)
-		if it.before(least) {
+		if it.deadline() < least.deadline() || it.due == least.due && h.hasLowerToken(it, least) { // before, without its call
 			first, least = i, it
 		}
 	}
@@ -94,7 +112,7 @@ func (h *leaseHeap) remove(slot int32) {
 	i := int(slot)
 	if i == 0 && h.heaped < h.n {
 		first := h.firstNewest()
-		if h.heaped == 1 || !h.at(h.firstChild(0)).before(h.at(first)) {
+		if h.heaped == 1 || !h.before(h.at(h.firstChild(0)), h.at(first)) {
 			h.put(0, *h.at(first))
 			i = first
 		}
@@ -121,7 +139,7 @@ func (h *leaseHeap) remove(slot int32) {
 // move changes the deadline of the item in the slot.
 func (h *leaseHeap) move(slot int32, deadline Time) {
 	i := int(slot)
-	h.at(i).deadline = deadline
+	h.at(i).setDeadline(deadline)
 	if i >= h.heaped {
 		h.raiseNewest(i)
 		return
@@ -140,7 +158,7 @@ func (h *leaseHeap) fix(i int) {
 
 func (h *leaseHeap) up(from int) (moved bool) {
 	i, it := from, *h.at(from)
-	for i > 0 && it.before(h.at((i-1)/4)) {
+	for i > 0 && h.before(&it, h.at((i-1)/4)) {
 		h.put(i, *h.at((i - 1) / 4))
 		i = (i - 1) / 4
 	}
@@ -154,7 +172,7 @@ func (h *leaseHeap) down(from int) {
 	i, it := from, *h.at(from)
 	for 4*i+1 < h.heaped {
 		child := h.firstChild(i)
-		if !h.at(child).before(&it) {
+		if !h.before(h.at(child), &it) {
 			break
 		}
 		h.put(i, *h.at(child))
@@ -172,7 +190,8 @@ func (h *leaseHeap) firstChild(i int) int {
 	children := h.pages[at/leasesPerPage][at%leasesPerPage:][:min(4, h.heaped-from)]
 	first := 0
 	for c := 1; c < len(children); c++ {
-		if children[c].before(&children[first]) {
+		it, least := &children[c], &children[first]
+		if it.deadline() < least.deadline() || it.due == least.due && h.hasLowerToken(it, least) { // before, without its call
 			first = c
 		}
 	}
@@ -186,7 +205,7 @@ func (h *leaseHeap) ordered() bool {
 		if i >= h.heaped {
 			parent = 0
 		}
-		if h.at(i).before(h.at(parent)) {
+		if h.before(h.at(i), h.at(parent)) {
 			return false
 		}
 	}

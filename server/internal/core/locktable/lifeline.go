@@ -18,9 +18,14 @@ func (id *requestID) hasTie() bool {
 	return int(id.nonceLen) >= protocol.TieLen && protocol.Tied(id.nonceHead[:])
 }
 
+func (s *store) tieOf(id *requestID) Tie {
+	nonce := s.nonceOf(id)
+	return Tie(nonce.b[:])
+}
+
 // isTied reports whether the id, which may be nil, is in the list of its tie.
 func (s *store) isTied(id *requestID) bool {
-	return id != nil && id.nonceTail != 0 && s.nonceTails.At(id.nonceTail).tied
+	return id != nil && id.hasTie() && s.tailOf(id).tied
 }
 
 func (s *store) isUntied(g *grant) bool {
@@ -30,15 +35,12 @@ func (s *store) isUntied(g *grant) bool {
 
 // tie puts a new id at the head of its list.
 func (s *store) tie(id *requestID) {
-	if id.nonceTail == 0 {
-		id.nonceTail, _ = s.nonceTails.New()
-	}
-	tie, links := Tie(id.nonceHead[:]), s.nonceTails.At(id.nonceTail)
+	tie, links := s.tieOf(id), s.tailOf(id)
 	links.tied, links.older = true, s.ties[tie]
 	if links.older != 0 {
-		s.nonceTails.At(s.ids.At(links.older).nonceTail).newer = id.ref
+		s.tailOf(s.ids.At(links.older)).newer = id.ref()
 	}
-	s.ties[tie] = id.ref
+	s.ties[tie] = id.ref()
 }
 
 // untie takes an id, which may be nil, out of its list. It reports whether the id was there.
@@ -46,14 +48,14 @@ func (s *store) untie(id *requestID) bool {
 	if !s.isTied(id) {
 		return false
 	}
-	tie, links := Tie(id.nonceHead[:]), s.nonceTails.At(id.nonceTail)
+	tie, links := s.tieOf(id), s.tailOf(id)
 	links.tied = false
 	if links.older != 0 {
-		s.nonceTails.At(s.ids.At(links.older).nonceTail).newer = links.newer
+		s.tailOf(s.ids.At(links.older)).newer = links.newer
 	}
 	switch {
 	case links.newer != 0:
-		s.nonceTails.At(s.ids.At(links.newer).nonceTail).older = links.older
+		s.tailOf(s.ids.At(links.newer)).older = links.older
 	case links.older != 0:
 		s.ties[tie] = links.older
 	default:
@@ -109,12 +111,12 @@ func (s *Shard) Exit(now Time, tie Tie, deadline Time, applies func(o *Owner, ke
 	var waitedFor []*lockState
 	for ref := s.ties[tie]; ref != 0; {
 		id := s.ids.At(ref)
-		ref = s.nonceTails.At(id.nonceTail).older
+		ref = s.tailOf(id).older
 		switch g, r := s.grantOf(id), s.requestOf(id); {
 		case r != nil && applies(r.owner, s.key(r.lock)):
 			waitedFor = append(waitedFor, r.lock)
 			s.cancelWaiter(r, false) // at another active node it may be a record by now, or be untied
-		case g != nil && !g.record && applies(s.ownerOfGrant(g), s.keyOfGrant(g)):
+		case g != nil && !g.isRecord() && applies(s.ownerOfGrant(g), s.keyOfGrant(g)):
 			if s.ends(g) > deadline {
 				s.extend(g, deadline)
 				shortened++

@@ -68,8 +68,8 @@ func (s *Shard) describe(h *Holding, lock *lockState) {
 
 func (s *Shard) describeHolder(h *Holder, g *grant) {
 	h.Token, h.Session, h.Since, h.Until = g.token, g.holder, g.since, s.ends(g)
-	h.Share, h.Record, h.Owner = g.share, g.record, s.ownerOfGrant(g)
-	h.Value, h.Waited, h.SoftBroken = s.valueOfGrant(g), s.waited(g), g.softBroken && !g.record
+	h.Share, h.Record, h.Owner = s.shareOf(g), g.isRecord(), s.ownerOfGrant(g)
+	h.Value, h.Waited, h.SoftBroken = s.valueOfGrant(g), s.waited(g), g.isSoftBroken() && !g.isRecord()
 	// Accounts see and break the grants that they own, so the account stays.
 	if named := s.namedHolder(g); h.Owner != nil && named.Account == h.Owner.Account {
 		h.Owner = named

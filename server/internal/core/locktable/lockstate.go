@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/zeebo/xxh3"
 
@@ -10,19 +11,19 @@ import (
 
 // lockState is the state of a key that is held or waited for. Other keys have none.
 type lockState struct {
-	// The fields that a lookup reads come first. A lockState takes 80 bytes.
-	key        slab.Text
-	next       slab.Ref // in the bucket
-	hash       uint32
-	queue      slab.Ref // 0 without waiters, pending replies and further holders
-	limit      uint16   // the smallest share of the holders; 0 if the key is free or locked
-	isReserved bool     // it is in reservation.keys
+	// A lockState takes 64 bytes, which is one line of the processor's cache.
+	key   slab.Ref // see keyText
+	next  slab.Ref // in the bucket
+	hash  uint32
+	queue slab.Ref // 0 without waiters, pending replies and further holders
 
 	first grant // the holder that got the key when it was free; unused when that has left
 }
 
 // ref returns the name of the lockState in the store, or 0 if it was freed.
 func (lock *lockState) ref() slab.Ref { return lock.first.lock }
+
+func (lock *lockState) keyText() slab.Text { return slab.TextOf(lock.key, lock.first.keyLen) }
 
 // find returns the state of the key, nil if the key is unused. It first ends leases that
 // ran out. The caller calls freeIfUnused when it is done.
@@ -61,8 +62,12 @@ func (s *Shard) peekOrCreate(key []byte) *lockState {
 	if lock := s.lookup(key, hash); lock != nil {
 		return lock
 	}
+	if len(key) > math.MaxUint8 {
+		panic("locktable: a key is longer than the protocol allows") // cut short, it would be another key
+	}
 	ref, lock := s.locks.New()
-	lock.key, lock.hash, lock.first.lock = s.keyTexts.Add(key), hash, ref
+	lock.key, lock.first.keyLen = s.keyTexts.Add(key).Ref(), uint8(len(key))
+	lock.hash, lock.first.lock = hash, ref
 	s.keys.Add(ref, hash, &lock.next)
 	return lock
 }
@@ -75,14 +80,14 @@ func (s *Shard) freeIfUnused(lock *lockState) {
 			return
 		}
 		s.queues.Free(lock.queue)
-		lock.queue = 0
+		lock.queue, q.isReserved = 0, false
 		s.queuePool.put(q)
 	}
 	if lock.first.token != 0 || lock.ref() == 0 {
 		return
 	}
 	s.keys.Remove(lock.ref(), lock.hash, &lock.next)
-	s.keyTexts.Free(lock.key)
+	s.keyTexts.Free(lock.keyText())
 	s.locks.Free(lock.ref())
 }
 

@@ -12,7 +12,7 @@ import (
 // Asked returns the value of the acquire with this nonce. live is false unless that acquire waits for
 // the key or holds it.
 func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
-	id := s.findRequestID(fingerprintOf(key, &nonce))
+	id := s.findRequestID(s.fingerprint(key, &nonce))
 	switch {
 	case !s.matches(id, &nonce):
 		return "", false
@@ -24,13 +24,13 @@ func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
 
 // Granted reports whether the acquire with this nonce holds the key.
 func (s *Shard) Granted(key []byte, nonce Nonce) bool {
-	id := s.findRequestID(fingerprintOf(key, &nonce))
+	id := s.findRequestID(s.fingerprint(key, &nonce))
 	return s.matches(id, &nonce) && s.grantOf(id) != nil
 }
 
 // Knows reports whether an acquire with this nonce waits for the key, holds it, or has ended lately.
 func (s *Shard) Knows(key []byte, nonce Nonce) bool {
-	fp := fingerprintOf(key, &nonce)
+	fp := s.fingerprint(key, &nonce)
 	return s.findRequestID(fp) != nil || s.finished.has(fp)
 }
 
@@ -47,14 +47,14 @@ func (s *Shard) Shares(key []byte, most int) (shares []uint16) {
 		}
 	}
 	if lock.first.token != 0 {
-		add(lock.first.share)
+		add(s.shareOf(&lock.first))
 	}
 	q := s.queue(lock)
 	if q == nil {
 		return shares
 	}
 	for _, g := range q.others[:min(most, len(q.others))] {
-		add(g.share)
+		add(s.shareOf(g))
 	}
 	for _, waiters := range []*heap[inQueue]{&q.attached, &q.replicas} {
 		for _, item := range waiters.items[:min(most, waiters.len())] {

@@ -65,7 +65,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 	case GrantMade:
 		ours, theirs := claim{}, claim{c.Token, s.now + Time(c.Lease), s.endedByClient(c.Key, c.Token, &c.Nonce)}
 		lock := s.peek(c.Key)
-		if c.Share > 0 || lock != nil && lock.limit > 0 {
+		if c.Share > 0 || lock != nil && s.limit(lock) > 0 {
 			if !theirs.ended {
 				s.pendingMerge.add(s.now, c)
 			}
@@ -158,7 +158,7 @@ func (s *Shard) applyAndRecord(c *Change) {
 func (s *Shard) endedByClient(key []byte, token uint64, nonce *Nonce) bool {
 	fp := tokenFingerprint(key, token)
 	if !nonce.none() {
-		fp = fingerprintOf(key, nonce)
+		fp = s.fingerprint(key, nonce)
 	}
 	v := s.finished.find(fp)
 	return v != nil && !v.expired
@@ -214,7 +214,7 @@ func (s *Shard) mergeQueue(theirs []Change) {
 	left, first := theirs[:0], map[*request]bool{}
 	for _, c := range theirs {
 		c.Age += s.pendingMerge.elapsed(s.now)
-		id := s.findRequestID(fingerprintOf(c.Key, &c.Nonce))
+		id := s.findRequestID(s.fingerprint(c.Key, &c.Nonce))
 		switch r := s.requestOf(id); {
 		case r != nil: // queued on both sides: the earlier time counts
 			if since := s.now - Time(c.Age); since < r.place.since {

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"encoding/binary"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -31,28 +32,47 @@ func (n *Nonce) none() bool { return n.n == 0 }
 //
 // The ids of finished requests are in Shard.finished.
 type requestID struct {
-	fp        fingerprint
-	ref       slab.Ref // its own
+	hash      uint32   // of its fingerprint, which fingerprintOfID computes again
 	next      slab.Ref // in the bucket
-	to        slab.Ref // see grantOf and requestOf
+	to        slab.Ref // see grantOf and requestOf; an id that belongs to nobody names itself
 	belongsTo idHolder
 
-	// The nonce; see nonceOf. A requestID takes 56 bytes.
+	// The nonce; see nonceOf. A requestID takes 36 bytes.
 	nonceLen  uint8
-	nonceHead [nonceHeadLen]byte
-	nonceTail slab.Ref // 0 unless the nonce is longer, or has a tie
+	nonceHead [nonceHeadLen]byte // ends with the Ref of a nonceTail if hasTail
 }
 
-// nonceHeadLen is enough for the nonces of the official clients.
-const nonceHeadLen = 22
+const (
+	// nonceHeadLen is enough for the nonces of the official clients.
+	nonceHeadLen = 22
+	// tailAt is where the Ref of a tail is in the head. The nonce goes on in the tail from there.
+	tailAt = nonceHeadLen - 4
+)
 
 // nonceTail has the parts of a requestID that most don't need.
 type nonceTail struct {
-	rest [protocol.MaxNonce - nonceHeadLen]byte
+	rest [protocol.MaxNonce - tailAt]byte
 
 	tied         bool     // see lifeline.go
 	older, newer slab.Ref // ids of the same tie
 }
+
+// ref returns the name of an id that belongs to nobody; see unlink.
+func (id *requestID) ref() slab.Ref {
+	if invariants.Enabled && id.belongsTo != nobody {
+		panic("locktable: a request id is used as if it belonged to nobody")
+	}
+	return id.to
+}
+
+func (id *requestID) hasTail() bool { return id.nonceLen > nonceHeadLen || id.hasTie() }
+
+func (id *requestID) tailRef() slab.Ref {
+	return slab.Ref(binary.LittleEndian.Uint32(id.nonceHead[tailAt:]))
+}
+
+// tailOf is for an id that has a tail.
+func (s *store) tailOf(id *requestID) *nonceTail { return s.nonceTails.At(id.tailRef()) }
 
 type idHolder uint8
 
@@ -86,19 +106,35 @@ func (s *store) nonceOf(id *requestID) (nonce Nonce) {
 	}
 	nonce.n = id.nonceLen
 	copy(nonce.b[:], id.nonceHead[:])
-	if id.nonceTail != 0 {
-		copy(nonce.b[nonceHeadLen:], s.nonceTails.At(id.nonceTail).rest[:])
+	if id.hasTail() {
+		copy(nonce.b[tailAt:], s.tailOf(id).rest[:])
 	}
 	return nonce
 }
 
 func (s *store) nonceBytes(id *requestID) []byte { return new(s.nonceOf(id)).Bytes() }
 
-// findRequestID returns the live request id, or nil.
+// fingerprintOfID returns the fingerprint of an id of this key.
+func (s *store) fingerprintOfID(id *requestID, lock *lockState) fingerprint {
+	nonce := s.nonceOf(id)
+	return s.fingerprint(s.key(lock), &nonce)
+}
+
+// lockOfID returns the key of an id that has a waiter or a holder.
+func (s *store) lockOfID(id *requestID) *lockState {
+	if id.belongsTo == aGrant {
+		return s.lockOf(s.grantOf(id))
+	}
+	return s.requestOf(id).lock
+}
+
+// findRequestID returns the live request id, or nil. It must not be called while an id is on its way to or from a waiter
+// or a holder, because only these know the id's key.
 func (s *store) findRequestID(fp fingerprint) *requestID {
-	for ref := s.requestIDs.First(s.idHash.of(fp)); ref != 0; {
+	hash := s.idHash.of(fp)
+	for ref := s.requestIDs.First(hash); ref != 0; {
 		id := s.ids.At(ref)
-		if id.fp == fp {
+		if id.hash == hash && s.fingerprintOfID(id, s.lockOfID(id)) == fp {
 			return id
 		}
 		ref = id.next
@@ -110,8 +146,8 @@ func (s *store) findRequestID(fp fingerprint) *requestID {
 // its waiter or holder.
 func (s *store) newRequestID(fp fingerprint, nonce *Nonce) *requestID {
 	id := s.newUnindexedID(nonce)
-	id.fp = fp
-	s.requestIDs.Add(id.ref, s.idHash.of(fp), &id.next)
+	id.hash = s.idHash.of(fp)
+	s.requestIDs.Add(id.ref(), id.hash, &id.next)
 	if id.hasTie() {
 		s.tie(id)
 	}
@@ -121,12 +157,12 @@ func (s *store) newRequestID(fp fingerprint, nonce *Nonce) *requestID {
 // newUnindexedID returns the id of a held request, which findRequestID must not find.
 func (s *store) newUnindexedID(nonce *Nonce) *requestID {
 	ref, id := s.ids.New()
-	id.ref = ref
+	id.to = ref
 	id.nonceLen, id.nonceHead = nonce.n, [nonceHeadLen]byte(nonce.b[:])
-	if nonce.n > nonceHeadLen {
+	if id.hasTail() {
 		tailRef, tail := s.nonceTails.New()
-		id.nonceTail = tailRef
-		copy(tail.rest[:], nonce.b[nonceHeadLen:])
+		copy(tail.rest[:], nonce.b[tailAt:])
+		binary.LittleEndian.PutUint32(id.nonceHead[tailAt:], uint32(tailRef))
 	}
 	return id
 }
@@ -135,24 +171,25 @@ func (s *store) newUnindexedID(nonce *Nonce) *requestID {
 // nonce is a new request.
 func (s *store) removeRequestID(id *requestID) {
 	if id != nil {
-		s.requestIDs.Remove(id.ref, s.idHash.of(id.fp), &id.next)
+		s.unlink(id)
+		s.requestIDs.Remove(id.ref(), id.hash, &id.next)
 		s.freeRequestID(id)
 	}
 }
 
-// freeRequestID frees an id that is not indexed.
+// freeRequestID frees an id that is not indexed, and belongs to nobody.
 func (s *store) freeRequestID(id *requestID) {
-	s.unlink(id)
-	if id.nonceTail != 0 {
+	if id.hasTail() {
 		s.untie(id)
-		s.nonceTails.Free(id.nonceTail)
+		s.nonceTails.Free(id.tailRef())
 	}
-	s.ids.Free(id.ref)
+	s.ids.Free(id.ref())
 }
 
 // finishRequestID moves a request id from the live to the finished ones.
 func (s *Shard) finishRequestID(id *requestID, lock *lockState, expired bool) {
-	fp, nonce := id.fp, s.nonceOf(id)
+	nonce := s.nonceOf(id)
+	fp := s.fingerprint(s.key(lock), &nonce)
 	s.removeRequestID(id)
 	s.finishAndRecord(fp, lock, &nonce, expired)
 }
@@ -167,7 +204,7 @@ func (s *Shard) nameOf(a *Acquire) requestName {
 	if a.Nonce.none() {
 		return requestName{}
 	}
-	fp := fingerprintOf(a.Key, &a.Nonce)
+	fp := s.fingerprint(a.Key, &a.Nonce)
 	return requestName{fp, s.findRequestID(fp) != nil || s.finished.has(fp)}
 }
 
@@ -230,7 +267,7 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 	}
 	lock := s.findOrCreate(key)
 	defer s.freeIfUnused(lock)
-	fp := fingerprintOf(key, &nonce)
+	fp := s.fingerprint(key, &nonce)
 	id := s.findRequestID(fp)
 	switch {
 	case id == nil:
@@ -244,7 +281,7 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 			}
 		}
 	case s.isGrantOf(id, lock) && s.matches(id, &nonce):
-		if g := s.grantOf(id); !g.record {
+		if g := s.grantOf(id); !g.isRecord() {
 			s.endGrant(g, Cancelled, nil)
 		}
 	case s.isWaiterFor(id, lock) && s.matches(id, &nonce):

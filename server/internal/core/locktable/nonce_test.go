@@ -14,16 +14,13 @@ func TestRequestsWithTheSameFingerprint(t *testing.T) {
 	} {
 		for _, waits := range []bool{false, true} {
 			s, nonce := New(roomy()), named("n")
+			s.allCollide = true
 			if waits {
 				s.Acquire(0, &Acquire{Session: 1, Key: keyK}, Refusals{})
 				s.Effects()
 			}
 			s.Acquire(0, &Acquire{Session: 2, Key: keyK, Nonce: nonce}, Refusals{})
 			s.Effects()
-			id := s.findRequestID(fingerprintOf(keyK, &nonce))
-			s.requestIDs.Remove(id.ref, s.idHash.of(id.fp), &id.next)
-			id.fp = fingerprintOf(other.Key, &other.Nonce)
-			s.requestIDs.Add(id.ref, s.idHash.of(id.fp), &id.next)
 			before := string(s.Digest(nil))
 
 			wantEqual(t, name+": it is granted", s.Granted(keyK, named("other")), false)
@@ -45,4 +42,18 @@ func TestADropBeforeARepeatedGrantIsSentUndoesNothing(t *testing.T) {
 	x.ask(Acquire{Session: 1, Nonce: named("n")}) // its reply waits for the older one
 	x.Drop(x.at(), 1)
 	x.wantLeft(30 * sec)
+}
+
+// An id has only a short hash of its fingerprint, which other requests often have too.
+func TestRequestsWithTheSameHashAreIndependent(t *testing.T) {
+	s := New(roomy())
+	first, second := named("first"), named("second")
+	s.Acquire(0, &Acquire{Session: 1, Key: keyK, Nonce: first, Share: 2}, Refusals{})
+	s.Effects()
+	g := &s.peek(keyK).first
+	id := s.idOf(g)
+	s.requestIDs.Remove(g.id, id.hash, &id.next)
+	id.hash = s.idHash.of(fingerprintOf(keyK, &second))
+	s.requestIDs.Add(g.id, id.hash, &id.next)
+	wantEqual(t, "the second request is known", s.Knows(keyK, second), false)
 }

@@ -36,8 +36,10 @@ func (o *Owner) At(addr netip.Addr) *Owner {
 func (s *store) learnAddr(g *grant, owner, by *Owner) {
 	isNews := by != nil && by.Addr.IsValid() && !owner.Addr.IsValid()
 	if isNews && by.Number == owner.Number { // the grant counts for that number
-		s.owners.Free(g.owner)
-		g.owner = s.owners.Add(by)
+		extras := s.extrasOf(g)
+		s.owners.Free(extras.owner)
+		extras.owner = s.owners.Add(by)
+		s.setExtras(g, extras)
 	}
 }
 

@@ -59,7 +59,7 @@ type reservation struct {
 	placesUntil Time // detached waiters stay queued at least until then
 
 	// keys are the free keys with waiters, which Advance grants when the reservation is over or the shard
-	// thaws. An entry counts only while its isReserved is set.
+	// thaws. An entry counts only while the key has a queue whose isReserved is set.
 	keys []*lockState
 }
 
@@ -74,37 +74,43 @@ func (r *reservation) begin(now Time, gap, grace time.Duration) {
 	r.placesUntil = now + Time(grace)
 }
 
-// cancel ends the reservation without a grant, as the shard becomes a standby.
-func (r *reservation) cancel() {
-	for _, lock := range r.keys {
-		lock.isReserved = false
+// cancelReservation ends the reservation without a grant, as the shard becomes a standby.
+func (s *Shard) cancelReservation() {
+	for _, lock := range s.reservation.keys {
+		s.unreserve(lock)
 	}
-	*r = noReservation()
+	s.reservation = noReservation()
 }
 
 func (r *reservation) lasts(now Time) bool { return now < r.until }
 
-// add lists a free key that has waiters.
-func (r *reservation) add(lock *lockState) {
-	if !lock.isReserved {
-		lock.isReserved = true
-		r.keys = append(r.keys, lock)
+// reserve lists a free key that has waiters.
+func (s *Shard) reserve(lock *lockState) {
+	if q := s.queue(lock); !q.isReserved {
+		q.isReserved = true
+		s.reservation.keys = append(s.reservation.keys, lock)
 	}
+}
+
+// unreserve makes the entries of a key in the list void. It reports whether they counted until now.
+func (s *Shard) unreserve(lock *lockState) bool {
+	q := s.queue(lock)
+	if q == nil || !q.isReserved {
+		return false
+	}
+	q.isReserved = false
+	return true
 }
 
 func (r *reservation) hasKeys() bool { return len(r.keys) > 0 }
 
-// takeKey removes the first key from the list. It returns nil if that key was freed since it was listed.
+// takeKey removes the first key from the list.
 func (r *reservation) takeKey() *lockState {
 	lock := r.keys[0]
 	r.keys = r.keys[1:]
 	if len(r.keys) == 0 {
 		r.keys = nil
 	}
-	if !lock.isReserved {
-		return nil
-	}
-	lock.isReserved = false
 	return lock
 }
 

@@ -56,7 +56,7 @@ func TestPromotionChangesNoLease(t *testing.T) {
 		s.Apply(0, &Change{Kind: GrantMade, Key: keyOf(i), Token: uint64(i + 1), Lease: time.Duration(1+i) * time.Second})
 	}
 	before := make(map[*grant]grant)
-	deadline := func(g *grant) Time { return s.leases.at(int(g.leaseSlot)).deadline }
+	deadline := func(g *grant) Time { return s.leases.at(int(g.leaseSlot)).deadline() }
 	deadlines := make(map[*grant]Time)
 	for g := range s.allGrants() {
 		before[g], deadlines[g] = *g, deadline(g)

@@ -16,6 +16,8 @@ type queue struct {
 	detached       int           // the number of waiters without a connection, replicas included
 	pendingReplies int           // the number of requests without a reply
 	others         []*grant      // the holders besides lockState.first, by token
+	limit          uint16        // the smallest share of all holders; counts only while there are others
+	isReserved     bool          // the key is in reservation.keys
 }
 
 // len returns the number of waiters, detached ones included.
@@ -53,7 +55,7 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, t terms, p Place, id *reque
 		s.recordWaiter(r)
 	}
 	if s.fits(lock, t.share) && s.reservedBefore(lock, p.arrival) {
-		s.reservation.add(lock)
+		s.reserve(lock)
 	}
 }
 
@@ -65,9 +67,9 @@ func (s *Shard) removeFromQueue(r *request) {
 // grantNext grants the key to its first waiters with a connection, as many as fit beside the
 // holders, unless the key is reserved for another one.
 func (s *Shard) grantNext(lock *lockState) {
-	for q := s.queue(lock); q != nil && q.attached.len() > 0 && !lock.isLocked(); {
+	for q := s.queue(lock); q != nil && q.attached.len() > 0 && !s.isLocked(lock); {
 		if s.frozen {
-			s.reservation.add(lock)
+			s.reserve(lock)
 			return
 		}
 		r := q.attached.items[0].v.request
@@ -79,7 +81,7 @@ func (s *Shard) grantNext(lock *lockState) {
 			return
 		}
 		if s.reservedBefore(lock, r.place.arrival) {
-			s.reservation.add(lock)
+			s.reserve(lock)
 			return
 		}
 		id := r.id

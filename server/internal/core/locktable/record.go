@@ -27,7 +27,7 @@ func (s *Shard) Finish(now Time, k Keeper, key []byte, token uint64, lease time.
 	if g == nil {
 		return 0, false
 	}
-	if !g.record && !s.inherited(g) {
+	if !g.isRecord() && !s.inherited(g) {
 		s.stats.Hold.Observe(time.Duration(s.now - g.since))
 	}
 	most := s.maxLeaseOf(k)
@@ -37,7 +37,7 @@ func (s *Shard) Finish(now Time, k Keeper, key []byte, token uint64, lease time.
 	s.setDeadline(g, deadline)
 	s.setValueOfGrant(g, value)
 	s.reportEnd(g, Released, true, nil)
-	g.record = true
+	g.flags |= record
 	g.notify(k.Session)
 	if s.cfg.Record {
 		s.changes = append(s.changes, s.grantChange(g, s.now))

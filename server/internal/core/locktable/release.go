@@ -57,7 +57,7 @@ func (s *Shard) Undo(now Time, session Session, key []byte, token uint64, p Plac
 
 func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 	g := s.holderWith(lock, token)
-	if s.standby || g == nil || g.holder != session || g.severalSessions || s.inherited(g) {
+	if s.standby || g == nil || g.holder != session || g.flags&severalSessions != 0 || s.inherited(g) {
 		return
 	}
 	s.stats.Ended[Undone]++

@@ -76,7 +76,7 @@ func (s *Shard) TiedGrants(tie Tie, match func(key []byte) bool) []TiedGrant {
 	var all []TiedGrant
 	for ref := s.ties[tie]; ref != 0; {
 		id := s.ids.At(ref)
-		ref = s.nonceTails.At(id.nonceTail).older
+		ref = s.tailOf(id).older
 		g := s.grantOf(id)
 		if g != nil && match(s.keyOfGrant(g)) {
 			all = append(all, TiedGrant{bytes.Clone(s.keyOfGrant(g)), g.token})
@@ -89,7 +89,7 @@ func (s *Shard) TiedGrants(tie Tie, match func(key []byte) bool) []TiedGrant {
 func (s *Shard) TiedOwner(now Time, t TiedGrant) *Owner {
 	s.begin(now)
 	g := s.peekGrant(t.Key, t.Token)
-	if g == nil || g.record || !s.isTied(s.idOf(g)) {
+	if g == nil || g.isRecord() || !s.isTied(s.idOf(g)) {
 		return nil
 	}
 	return s.ownerOfGrant(g)
@@ -119,7 +119,7 @@ func (s *Shard) ExitResumed(now Time, key []byte, token uint64, ended *Owner, de
 		defer s.check()
 	}
 	g := s.peekGrant(key, token)
-	if g == nil || g.record {
+	if g == nil || g.isRecord() {
 		return false
 	}
 	k := s.keeperOf(g)

@@ -271,7 +271,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 			if !s.standby && s.inherited(g) {
 				who += ", inherited"
 			}
-			fmt.Fprintf(&b, "%s: token %d until %s%s%s%s\n", s.key(lock), g.token, instant(s.ends(g)), who, withNonce(s, s.idOf(g)), withShare(g.share))
+			fmt.Fprintf(&b, "%s: token %d until %s%s%s%s\n", s.key(lock), g.token, instant(s.ends(g)), who, withNonce(s, s.idOf(g)), withShare(s.shareOf(g)))
 		}
 		var waiters []*request
 		for _, it := range s.waiters.items {

@@ -88,7 +88,7 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 		case s.furtherGrants.More(&n.furtherGrants):
 			rows = n.appendGrant(rows, s, s.furtherGrants.Next(&n.furtherGrants), at)
 		case s.waitersWithID.More(&n.waiters):
-			row := s.waiterChange(*s.waitersWithID.Next(&n.waiters))
+			row := s.waiterChange(s.waitersWithID.Next(&n.waiters).request)
 			row.Age -= time.Duration(s.now - at)
 			rows = append(rows, row)
 		case !n.finishedStarted:
@@ -116,7 +116,7 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	if s.isUntied(g) {
 		rows = append(rows, s.untieChange(g))
 	}
-	if g.softBroken {
+	if g.isSoftBroken() {
 		rows = append(rows, s.softBreakChange(g))
 	}
 	return rows
@@ -126,7 +126,7 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 // otherwise from a holder whose place the new one has taken (see mergeShares). The row has no lease, so it can't undo what
 // the reader has done to the grant.
 func (n *Snapshot) appendUnchanged(rows []Change, s *Shard, g *grant) []Change {
-	if g.share == 0 || !n.hasNewHolder(s, s.lockOf(g)) {
+	if s.shareOf(g) == 0 || !n.hasNewHolder(s, s.lockOf(g)) {
 		return rows
 	}
 	return append(rows, Change{Kind: GrantKept, Key: s.keyOfGrant(g), Token: g.token ^ namesHolder})
@@ -147,7 +147,7 @@ func (n *Snapshot) hasNewHolder(s *Shard, lock *lockState) bool {
 // grantChange returns the row of a grant, with what was left of its lease at that time.
 func (s *Shard) grantChange(g *grant, at Time) Change {
 	c := Change{
-		Kind: GrantMade, Key: s.keyOfGrant(g), Token: g.token, Nonce: s.nonceOf(s.idOf(g)), Record: g.record, Waited: s.waited(g),
+		Kind: GrantMade, Key: s.keyOfGrant(g), Token: g.token, Nonce: s.nonceOf(s.idOf(g)), Record: g.isRecord(), Waited: s.waited(g),
 		Lease: max(0, time.Duration(s.ends(g)-at)), Age: time.Duration(s.now - g.since),
 	}
 	s.setTermsOfChange(&c, s.termsOfGrant(g))

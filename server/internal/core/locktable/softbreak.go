@@ -19,7 +19,7 @@ func (s *Shard) SoftBreak(now Time, key []byte, token uint64, by string) (holder
 	if lock := s.peek(key); lock != nil {
 		g = s.holderWith(lock, token)
 	}
-	if g == nil || g.record || s.isOver(g) {
+	if g == nil || g.isRecord() || s.isOver(g) {
 		return s.Break(now, key, token, by)
 	}
 	if invariants.Enabled {
@@ -35,8 +35,8 @@ func (s *Shard) SoftBreak(now Time, key []byte, token uint64, by string) (holder
 
 // breakSoftly keeps the name of whoever has broken the grant first.
 func (s *store) breakSoftly(g *grant, by []byte) {
-	if !g.softBroken {
-		g.softBroken = true
+	if !g.isSoftBroken() {
+		g.flags |= softBroken
 		s.softBrokenBy[g.token] = bytes.Clone(by)
 	}
 }

@@ -27,7 +27,7 @@ func (s *Shard) OnStall(f func(*Stall)) { s.onStall = f }
 func (s *Shard) reportStall(g *grant) {
 	lock := s.lockOf(g)
 	q := s.queue(lock)
-	if s.onStall == nil || g.record || q == nil || q.attached.len() == 0 {
+	if s.onStall == nil || g.isRecord() || q == nil || q.attached.len() == 0 {
 		return
 	}
 	first := q.attached.items[0].v

@@ -24,7 +24,7 @@ func (s *Shard) Follow(now Time) {
 	}
 	s.standby, s.standbySince = true, s.now
 	clear(s.keepers) // this node sees no more keeps
-	s.reservation.cancel()
+	s.cancelReservation()
 	waits := s.waiters.items
 	s.waiters = heap[*request]{}
 	for _, it := range waits {

@@ -25,19 +25,23 @@ type store struct {
 	requestIDs hashtable.Table[slab.Ref] // of ids
 	nonceTails slab.Slab[nonceTail]
 	idHash     pairHash
+	allCollide bool             // tests give all requests one fingerprint
 	ties       map[Tie]slab.Ref // the newest id of each
 
 	// These lead from the records to the Go heap.
 	queues        slab.Slab[*queue]
-	waitersWithID slab.Slab[*request]
-	extras        slab.Slab[grantExtras]
+	waitersWithID slab.Slab[waiterWithID]
+	extras        slab.Slab[sharedExtras]
 	owners        slab.Shared[Owner]
 	softBrokenBy  map[uint64][]byte // by token
 	keepers       map[uint64]keeper // by token
 
-	// See recentExtrasWith.
-	recentValues [256]slab.Ref
-	recentWaited slab.Ref
+	recentExtras [placeOfWaited + 1]slab.Ref // see grantExtras.place
+}
+
+type waiterWithID struct {
+	request *request
+	id      slab.Ref
 }
 
 func newStore(seed uint64) *store {
@@ -56,7 +60,7 @@ func (s locksByKey) Hash(ref slab.Ref) uint32    { return s.locks.At(ref).hash }
 type idsByFingerprint struct{ *store }
 
 func (s idsByFingerprint) Link(ref slab.Ref) *slab.Ref { return &s.ids.At(ref).next }
-func (s idsByFingerprint) Hash(ref slab.Ref) uint32    { return s.idHash.of(s.ids.At(ref).fp) }
+func (s idsByFingerprint) Hash(ref slab.Ref) uint32    { return s.ids.At(ref).hash }
 
 // grantRef names a grant: by its lockState if it is the first there, else with the bit further.
 type grantRef slab.Ref
@@ -82,7 +86,7 @@ func (s *store) allGrants() iter.Seq[*grant] {
 }
 
 // key returns the key. After the lock was freed, the bytes stay until another key is added.
-func (s *store) key(lock *lockState) []byte { return s.keyTexts.At(lock.key) }
+func (s *store) key(lock *lockState) []byte { return s.keyTexts.At(lock.keyText()) }
 
 // queue returns nil for a key without waiters, pending replies and further holders.
 func (s *store) queue(lock *lockState) *queue {
@@ -97,7 +101,7 @@ func (s *store) lockOf(g *grant) *lockState { return s.locks.At(g.lock) }
 func (s *store) keyOfGrant(g *grant) []byte { return s.key(s.lockOf(g)) }
 
 // ownerOfGrant returns nil if the owner is unknown.
-func (s *store) ownerOfGrant(g *grant) *Owner { return s.owners.At(g.owner) }
+func (s *store) ownerOfGrant(g *grant) *Owner { return s.owners.At(s.ownerRef(g)) }
 
 // idOf returns nil for a grant without a nonce.
 func (s *store) idOf(g *grant) *requestID {
@@ -120,7 +124,7 @@ func (s *store) requestOf(id *requestID) *request {
 	if id == nil || id.belongsTo != aRequest {
 		return nil
 	}
-	return *s.waitersWithID.At(id.to)
+	return s.waitersWithID.At(id.to).request
 }
 
 // setID links the request and its id, which may be nil. A request that takes over the id of another
@@ -131,25 +135,37 @@ func (s *store) setID(r *request, id *requestID) {
 		return
 	}
 	if id.belongsTo != aRequest {
-		id.to, _ = s.waitersWithID.New()
-		id.belongsTo = aRequest
+		ref, waiter := s.waitersWithID.New()
+		waiter.id = id.ref()
+		id.to, id.belongsTo = ref, aRequest
 	}
-	*s.waitersWithID.At(id.to) = r
+	s.waitersWithID.At(id.to).request = r
 }
 
 // setIDOfGrant links a new grant and its id, which may be nil.
 func (s *store) setIDOfGrant(g *grant, ref grantRef, id *requestID) {
 	if id != nil {
 		s.unlink(id)
-		g.id = id.ref
+		g.id = id.ref()
 		id.to, id.belongsTo = slab.Ref(ref), aGrant
 	}
 }
 
 // unlink makes the id forget its waiter or holder.
 func (s *store) unlink(id *requestID) {
-	if id.belongsTo == aRequest {
-		s.waitersWithID.Free(id.to)
+	if id.belongsTo != nobody {
+		s.takeRefBack(id)
+	}
+}
+
+// takeRefBack is unlink for an id that has a waiter or a holder. Only these know the id's Ref meanwhile.
+func (s *store) takeRefBack(id *requestID) {
+	to := id.to
+	if id.belongsTo == aGrant {
+		id.to = s.grantAt(grantRef(to)).id
+	} else {
+		id.to = s.waitersWithID.At(to).id
+		s.waitersWithID.Free(to)
 	}
 	id.belongsTo = nobody
 }

@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -50,7 +51,8 @@ func TestLeaseHeap(t *testing.T) {
 	var all []lease
 	first := func() (least int) {
 		for i := range all {
-			if all[i].item.before(&all[least].item) {
+			a, b := &all[i], &all[least]
+			if cmp.Or(cmp.Compare(a.item.deadline(), b.item.deadline()), cmp.Compare(a.grant.token, b.grant.token)) < 0 {
 				least = i
 			}
 		}
@@ -66,7 +68,8 @@ func TestLeaseHeap(t *testing.T) {
 		case len(all) == 0, n < 5 && len(all) < size:
 			ref, g := s.furtherGrants.New()
 			g.token = uint64(step)
-			it := leaseItem{deadline, uint32(step), grantRef(ref) | further}
+			it := leaseItem{grant: grantRef(ref) | further}
+			it.setDeadline(deadline)
 			h.push(g, it.grant, deadline)
 			all = append(all, lease{g, it})
 		case n < 7:
@@ -79,7 +82,7 @@ func TestLeaseHeap(t *testing.T) {
 		default:
 			l := &all[random.IntN(len(all))]
 			h.move(l.grant.leaseSlot, deadline)
-			l.item.deadline = deadline
+			l.item.setDeadline(deadline)
 		}
 		if h.len() != len(all) || !h.ordered() {
 			t.Fatalf("%d items, want %d, in order: %v", h.len(), len(all), h.ordered())

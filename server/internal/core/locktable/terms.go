@@ -21,7 +21,7 @@ func (s *Shard) termsOfRequest(r *request) terms {
 }
 
 func (s *Shard) termsOfGrant(g *grant) terms {
-	return terms{g.share, s.valueOfGrant(g), s.ownerOfGrant(g)}
+	return terms{s.shareOf(g), s.valueOfGrant(g), s.ownerOfGrant(g)}
 }
 
 func (s *Shard) termsOfChange(c *Change) terms { return terms{c.Share, c.Value, s.ownerOf(c)} }
@@ -37,15 +37,17 @@ func (s *Shard) setTermsOfRequest(r *request, t terms) {
 // setTermsOfGrant is for a new grant. clearTermsOfGrant reverses it.
 func (s *Shard) setTermsOfGrant(g *grant, t terms, waited time.Duration) {
 	s.usage.add(t.owner, 1, 0)
-	g.share, g.owner = t.share, s.owners.Add(t.owner)
-	s.setExtras(g, t.value, waited)
+	g.terms = s.owners.Add(t.owner)
+	if t.value != "" || waited != 0 || t.share != 0 {
+		s.setExtras(g, grantExtras{t.value, waited, g.terms, t.share})
+	}
 }
 
 func (s *Shard) clearTermsOfGrant(g *grant) {
-	s.usage.add(s.ownerOfGrant(g), -1, 0)
-	s.owners.Free(g.owner)
-	g.owner = 0
-	s.setExtras(g, "", 0)
+	owner := s.ownerRef(g)
+	s.usage.add(s.owners.At(owner), -1, 0)
+	s.owners.Free(owner)
+	s.dropExtras(g)
 }
 
 func (s *Shard) setTermsOfChange(c *Change, t terms) {

@@ -182,11 +182,14 @@ func TestARecordEndsAsPlanned(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
-	if id := unsafe.Sizeof(requestID{}); id > 56 {
-		t.Errorf("a request id takes %d bytes, want 56 at most", id)
+	if lease := unsafe.Sizeof(leaseItem{}); lease > 12 {
+		t.Errorf("a lease takes %d bytes, want 12 at most", lease)
 	}
-	if lock, r := unsafe.Sizeof(lockState{}), unsafe.Sizeof(request{}); lock > 80 || r > 144 {
-		t.Errorf("a lock takes %d bytes and a request %d, want 80 and 144 at most", lock, r)
+	if id := unsafe.Sizeof(requestID{}); id > 36 {
+		t.Errorf("a request id takes %d bytes, want 36 at most", id)
+	}
+	if lock, r := unsafe.Sizeof(lockState{}), unsafe.Sizeof(request{}); lock > 64 || r > 144 {
+		t.Errorf("a lock takes %d bytes and a request %d, want 64 and 144 at most", lock, r)
 	}
 }
 

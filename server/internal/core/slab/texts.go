@@ -12,6 +12,12 @@ type Text struct {
 	len uint32
 }
 
+// Ref returns what a Text has beside the string's length. A record can store the two apart, to save space.
+func (t Text) Ref() Ref { return t.ref }
+
+// TextOf returns the Text with this Ref and this length.
+func TextOf(ref Ref, length uint8) Text { return Text{ref, uint32(length)} }
+
 // Texts stores byte strings, each in a slot of the smallest width that fits.
 type Texts struct {
 	byWidth [len(widths)]pages[byte]
