@@ -28,6 +28,7 @@
 //
 //   - change.go, apply.go, readahead.go: how changes get to the standbys
 //   - snapshot.go: the whole table, for a new standby
+//   - load.go: the stored table, at a start
 //   - standby.go, promotion.go: a shard becomes a standby, or active
 //   - merge.go, mergeshares.go: merges the tables of two nodes that were active at the same time
 //

@@ -13,6 +13,8 @@ type leaseHeap struct {
 	pages  []*[leasesPerPage]leaseItem
 	n      int
 	heaped int // the slots before it are the heap, the rest are the newest items
+
+	unordered bool // see suspendOrder; heaped is 0 then
 }
 
 type leaseItem struct {
@@ -77,6 +79,9 @@ func (h *leaseHeap) push(g *grant, ref grantRef, deadline Time) {
 	it.grant = ref
 	it.setDeadline(deadline)
 	g.leaseSlot = int32(i)
+	if h.unordered {
+		return
+	}
 	if i-h.heaped < maxNewLeases && i > 0 {
 		h.raiseNewest(i)
 		return
@@ -110,7 +115,7 @@ func (h *leaseHeap) firstNewest() int {
 // remove removes the item in the slot.
 func (h *leaseHeap) remove(slot int32) {
 	i := int(slot)
-	if i == 0 && h.heaped < h.n {
+	if i == 0 && h.heaped < h.n && !h.unordered {
 		first := h.firstNewest()
 		if h.heaped == 1 || !h.before(h.at(h.firstChild(0)), h.at(first)) {
 			h.put(0, *h.at(first))
@@ -140,6 +145,9 @@ func (h *leaseHeap) remove(slot int32) {
 func (h *leaseHeap) move(slot int32, deadline Time) {
 	i := int(slot)
 	h.at(i).setDeadline(deadline)
+	if h.unordered {
+		return
+	}
 	if i >= h.heaped {
 		h.raiseNewest(i)
 		return
@@ -147,6 +155,17 @@ func (h *leaseHeap) move(slot int32, deadline Time) {
 	h.fix(i)
 	if i == 0 && h.heaped < h.n {
 		h.raiseNewest(h.firstNewest())
+	}
+}
+
+// suspendOrder makes push, move and remove leave the other items where they are. first must not be called before restoreOrder.
+func (h *leaseHeap) suspendOrder() { h.unordered, h.heaped = true, 0 }
+
+// restoreOrder makes a heap of all items.
+func (h *leaseHeap) restoreOrder() {
+	h.unordered, h.heaped = false, h.n
+	for i := (h.n+2)/4 - 1; i >= 0; i-- { // the items that have children
+		h.down(i)
 	}
 }
 
@@ -200,6 +219,9 @@ func (h *leaseHeap) firstChild(i int) int {
 
 // ordered reports whether the order is right.
 func (h *leaseHeap) ordered() bool {
+	if h.unordered {
+		return h.heaped == 0
+	}
 	for i := 1; i < h.n; i++ {
 		parent := (i - 1) / 4
 		if i >= h.heaped {

@@ -99,6 +99,8 @@ type Shard struct {
 
 	callsUnchecked int // calls since the invariants were checked, in test builds
 
+	readSum uint32 // of what readAhead has read, or the compiler would leave those reads out
+
 	requestPool requestPool
 	queuePool   queuePool
 }
