@@ -13,8 +13,11 @@ import (
 // These sizes are multiples of Config.Unit, which is 1 KiB in a real node.
 const (
 	// A snapshot is due when the changes since the last one take both leastChanges and changesPerTable times the table's size.
+	// For the part of the table that locks and waiters take, changesPerRow counts instead: the changes of a large table are
+	// what makes a start slow. A few locks with many finished requests start fast, so their snapshots can be rarer.
 	leastChanges    = 4096
 	changesPerTable = 4
+	changesPerRow   = 2
 
 	// margin is added to each estimate of the space for a snapshot. It is also the step in which space is reserved.
 	margin = 256
@@ -81,6 +84,7 @@ type space struct {
 	measurement
 	sinceMeasured int64 // the bytes written since the measurement
 	locks         int   // in the table at the measurement
+	rowBytes      int64 // the part of the table's size that locks and waiters take
 }
 
 // measurement is the space of the files and their volume, beside the size of the table.
@@ -151,7 +155,8 @@ func (f *File) wantsSnapshot() bool {
 	}
 	obsolete := s.used - s.table
 	tight := obsolete >= max(s.table/8, margin*unit/2) && f.wal.Unused()+f.availableToLog() < s.table/2+margin*unit
-	due := !c.whole || tight || obsolete >= max(leastChanges*unit, changesPerTable*s.table)
+	mostChanges := changesPerRow*s.rowBytes + changesPerTable*(s.table-s.rowBytes)
+	due := !c.whole || tight || obsolete >= max(leastChanges*unit, mostChanges)
 	return due && f.snapshotFits()
 }
 
@@ -168,7 +173,7 @@ func (f *File) measure() error {
 		c.table.With(i, count)
 	}
 	s.sinceMeasured, s.locks = 0, locks
-	s.table = c.sizes.bytesOf(locks+waiters, finished)
+	s.table, s.rowBytes = c.sizes.bytesOf(locks+waiters, finished), c.sizes.bytesOf(locks+waiters, 0)
 	if f.wal != nil {
 		s.logFile, s.spareFile = f.logSize(), f.wal.Spare().Size()
 		s.Log = f.wal.Size() + s.spareFile

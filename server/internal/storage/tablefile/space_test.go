@@ -144,3 +144,22 @@ func TestSizeOfTheTableSurvivesARestart(t *testing.T) {
 		t.Errorf("%d bytes after the restart, and %d before", got, before)
 	}
 }
+
+// A start reads all changes since the last snapshot.
+func TestChangesOfManyLocksTakeTwiceTheirTable(t *testing.T) {
+	r := newRig(t)
+	r.grantMany(0, 2000)
+	r.pass(time.Second)
+	space := &r.file.space
+	var most int64
+	for i := range 12_000 {
+		r.renew("key/0")
+		if i%50 == 0 {
+			r.settle()
+			most = max(most, space.used-space.table)
+		}
+	}
+	if most < space.table*3/2 || most > space.table*5/2 {
+		t.Errorf("the changes take up to %d bytes, beside a table of %d", most, space.table)
+	}
+}
