@@ -8,6 +8,7 @@ import ctypes
 import itertools
 import os
 import random
+import signal
 import socket
 import ssl
 import sys
@@ -110,8 +111,7 @@ def test_tasks_use_their_own_loop(
         assert all(own == sorted(own) for own in tokens)
         assert len(set(itertools.chain(*tokens))) == 1000
         assert not any(server.is_held(f"door/{number}") for number in range(50))
-    if not fast:  # a fast release is written at once
-        assert next(writes) < 1000, "most of the 2,000 requests share a write"
+    assert next(writes) < 1000, "most of the 2,000 requests share a write"
 
 
 def test_the_calls_for_one_key_keep_their_order(stile_node: str) -> None:
@@ -157,6 +157,42 @@ def test_a_task_that_blocks_the_loop_holds_up_no_release_and_no_renewal(node: Se
 
     with stile.Client(node.addresses, retry_for=60) as other:
         until(lambda: asyncio.run(main()))  # a busy machine may end the loan before its use
+
+
+@pytest.mark.usefixtures("gathering", "by_machine")
+@pytest.mark.parametrize("is_taken_back", [False, True])
+def test_a_fast_release_waits_for_the_shared_write_and_not_for_the_answer(
+    node: Server, monkeypatch: pytest.MonkeyPatch, is_taken_back: bool
+) -> None:
+    monkeypatch.setattr("stile_lock._machine.grant.FAST_AGE", 60.0)
+    monkeypatch.setattr("stile_lock._aio.RELEASE_WAIT", 600.0)
+
+    async def main() -> bool:
+        async def leave(lock: stile.AsyncLock) -> None:
+            async with lock:
+                node.process.send_signal(signal.SIGSTOP)
+            loan = driver.loan
+            assert not (loan and any(link.unsent for link in loan.rotation))
+            assert not lock._grant.conn.out
+
+        async def look(lock: stile.AsyncLock) -> bool:
+            async with lock:
+                has_gathered = gathered(locks) == 1
+                if is_taken_back:
+                    driver.post(lambda machine, now: None)
+                    until(lambda: not (driver.loan and driver.loan.used))
+            return has_gathered
+
+        async with stile.AsyncClient(node.addresses, retry_for=60, fast_release=True) as locks:
+            driver = locks._drive()
+            try:
+                _, has_gathered = await after_one_read(locks, leave, look)
+            finally:
+                node.process.send_signal(signal.SIGCONT)
+        return bool(has_gathered)
+
+    until(lambda: asyncio.run(main()))
+    until(lambda: not node.is_held("step/0"))
 
 
 @pytest.mark.usefixtures("gathering")
