@@ -114,6 +114,69 @@ def test_tasks_use_their_own_loop(
     assert next(writes) < 1000, "most of the 2,000 requests share a write"
 
 
+def is_lent_beside(locks: stile.AsyncClient, op: bytes, key: bytes) -> bool:
+    driver = locks._drive()
+    is_asked = any((op, key) in conn.queues for conn in list(driver._sockets))
+    return is_asked and bool(driver.loan and driver.loan.open) and not driver._posted
+
+
+def test_tasks_share_a_loan_beside_a_watch(by_machine: list[bytes], stile_node: str) -> None:  # noqa: F811
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
+            lent(locks)
+            holders = locks.watch("leader")
+            assert await anext(holders) is None
+            change = asyncio.ensure_future(anext(holders))
+            await asyncio.to_thread(until, lambda: is_lent_beside(locks, b"W", b"leader"))
+            await asyncio.gather(*(pair(locks, f"door/{number}") for number in range(50)))
+            assert set(by_machine) == {b"W"}
+            async with locks.lock("leader") as lock:
+                holder = await asyncio.wait_for(change, 20)  # long before the term of the loan ends
+                assert holder
+                assert holder.token == lock.token
+
+    asyncio.run(main())
+
+
+def test_tasks_share_a_loan_beside_a_candidate(by_machine: list[bytes], stile_node: str) -> None:  # noqa: F811
+    terms: list[int] = []
+
+    async def work(lock: stile.AsyncLock) -> None:
+        terms.append(lock.token)
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
+            lent(locks)
+            candidate = asyncio.create_task(locks.lead("leader", work))
+            await asyncio.sleep(0)
+            await locks.holder("leader")  # which ends the loan that the candidate has asked on
+            await asyncio.to_thread(until, lambda: is_lent_beside(locks, b"A", b"leader"))
+            by_machine.clear()
+            await asyncio.gather(*(pair(locks, f"door/{number}") for number in range(50)))
+            assert by_machine == []
+
+            follower = asyncio.create_task(pair(locks, "leader"))
+            await asyncio.sleep(0)
+            await asyncio.to_thread(until, lambda: by_machine)
+            leader.release()
+            assert await follower > terms[0]
+            candidate.cancel()
+
+    with stile.Client(stile_node, retry_for=60) as other:
+        leader = other.acquire("leader", lease=600)
+        asyncio.run(main())
+
+
+def test_a_thread_gets_no_loan_beside_a_watch(stile_node: str) -> None:
+    with ThreadPoolExecutor(1) as pool, stile.Client(stile_node, connect_timeout=60) as locks:
+        lent(locks)
+        holders, driver = locks.watch("leader"), locks._drive()
+        assert next(holders) is None
+        pool.submit(list, holders)
+        until(lambda: driver.machine.routed and driver._asleep)
+        assert driver.loan is None
+
+
 def test_the_calls_for_one_key_keep_their_order(stile_node: str) -> None:
     async def main() -> None:
         async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:

@@ -143,6 +143,11 @@ class Acquire(Routed):
         return self.wait_ms == wire.NO_QUEUE
 
     @property
+    def stands_by(self) -> bool:
+        """Its key must have a line, which keeps other acquires from taking the answer to a request of this call."""
+        return self._leads and self in self.machine.routed
+
+    @property
     def queued_on(self) -> Conn | None:
         return self._request.conn if self._request else None
 

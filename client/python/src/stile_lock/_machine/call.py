@@ -87,6 +87,10 @@ class Pause(Call):
         super().__init__(machine, notify)
         self._seconds = seconds
 
+    @property
+    def stands_by(self) -> bool:
+        return True
+
     def start(self, now: float) -> None:
         self.machine.timers.at(now + self._seconds, self._over)
 

@@ -29,6 +29,7 @@ SPEAKS_HTTP = "the server speaks HTTP, like a node's admin port: use the node's 
 MAX_WAITING = 900
 MAX_UNANSWERED = 1000
 MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
+MAX_STANDING_BY = 100  # so many watches and candidates leave a connection idle, with room for 800 other requests
 
 
 class ConnHost(Protocol):
@@ -58,6 +59,11 @@ class Home(Protocol):
 
 class Owner:
     """The sender of a request. Each request ends with a call of `answered` or `dropped`."""
+
+    @property
+    def stands_by(self) -> bool:
+        """Whether it belongs to a watch or a candidate, which may wait for as long as the program runs."""
+        return False
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None: ...
 
@@ -156,8 +162,10 @@ class Conn:
 
     @property
     def idle(self) -> bool:
-        """Whether no request and no part of a line is under way."""
-        return self.usable and not (self.unanswered or self._lines.pending)
+        """Whether no part of a line is under way, and no request but those of watches and candidates."""
+        if not self.usable or self.out or self._lines.pending or len(self.unanswered) > MAX_STANDING_BY:
+            return False
+        return all(request.owner and request.owner.stands_by for request in self.unanswered.values())
 
     def send(
         self, op: bytes, key: bytes, line: bytes, owner: Owner | None, now: float, token: int = 0, nonce: bytes = b""

@@ -18,7 +18,7 @@ from .._errors import Closed
 from . import wire
 from .address import Address
 from .call import Call
-from .conn import Conn, Request
+from .conn import MAX_STANDING_BY, Conn, Request
 from .delivery import Delivery
 from .effects import Effects
 from .endpoint import CONNECT_TIMEOUT, Endpoint
@@ -89,8 +89,18 @@ class Machine(Effects):
 
     @property
     def idle(self) -> bool:
-        """Whether no call, release or renewal is under way."""
-        return not (self.calls or self.deliveries or self.keeps or self.closing)
+        """Whether no release or renewal is under way, and no call but those that stand by."""
+        if self.deliveries or self.keeps or self.closing or len(self.routed) > MAX_STANDING_BY:
+            return False
+        return all(call.stands_by for call in reversed(self.calls))
+
+    @property
+    def is_crowded(self) -> bool:
+        """Whether several calls wait for a server, besides those that stand by."""
+        if not 1 < len(self.routed) <= MAX_STANDING_BY:
+            return len(self.routed) > 1
+        active = (call for call in reversed(self.routed) if not call.stands_by)
+        return len(list(itertools.islice(active, 2))) > 1
 
     def tick(self, now: float, until: float | None = None) -> None:
         """Runs the timers that are due, or only those that were due at until."""

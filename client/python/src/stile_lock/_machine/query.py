@@ -66,7 +66,12 @@ class Look(Ask):
     def __init__(self, machine: ScriptHost, key: bytes, known: int | None = None) -> None:
         line = wire.who(key, 0, wire.NO_QUEUE) if known is None else wire.who(key, known, WATCH_WAIT_MS)
         super().__init__(machine, key, b"value", line)
+        self._known = known
         self.holder: Holder | None = None
+
+    @property
+    def stands_by(self) -> bool:
+        return self._known is not None
 
     def _begin(self, now: float) -> None:
         self._unserved_since = min(now, self.outage_began)
@@ -87,6 +92,10 @@ class Change(Script):
         super().__init__(machine)
         self._key, self.token = key, known
         self.holder: Holder | None = None
+
+    @property
+    def stands_by(self) -> bool:
+        return True
 
     def _run(self) -> Steps:
         known, pause = self.token, WATCH_PAUSE_MIN
