@@ -473,7 +473,7 @@ def test_under_gevent_blocking_calls_stop_no_renewal(stile_node: str, tmp_path: 
     program = f"""
 {GEVENT}
 import os, pathlib, sys, time, stile_lock
-from stile_lock._driver.runtime import Waiter
+from stile_lock._driver.waiter import Waiter
 reading = []
 def read():
     reading.append(True)

@@ -37,7 +37,8 @@ from ._base import (
 from ._driver.driver import Driver
 from ._driver.interrupt import guarded
 from ._driver.loan import Acquiring, Releasing
-from ._driver.runtime import Waiter, for_this_thread, monotonic
+from ._driver.runtime import for_this_thread, monotonic
+from ._driver.waiter import Waiter
 from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
@@ -179,7 +180,7 @@ class Hold(BaseHold):
 
     def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
         waiter = Waiter()
-        self._driver.join(attempt, waiter.notify)
+        self._driver.join(attempt, waiter)
         return waiter.wait(within or RELEASE_BACKSTOP)
 
     def _release_after_span(self) -> None:
@@ -496,7 +497,7 @@ class Client(BaseClient):
             if not (loan and loan.send(attempt) and loan.wait(attempt)):
                 waiter = Waiter()
                 within = self._skipping_backstop(wait_ms) if attempt.until_served else self._backstop(wait_ms)
-                driver.join(attempt, waiter.notify)
+                driver.join(attempt, waiter)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
                 if attempt.calls and attempt.calls[0].warnings:

@@ -14,7 +14,8 @@ from ._driver.driver import Driver
 from ._driver.hook import Hook, Tenure
 from ._driver.interrupt import Guarded
 from ._driver.loan import Releasing
-from ._driver.runtime import Waiter, monotonic
+from ._driver.runtime import monotonic
+from ._driver.waiter import Waiter
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
 from ._events import Event
 from ._frameworks.reentry import Reentries, note, note_in_any_context, noted_locks, wait_while

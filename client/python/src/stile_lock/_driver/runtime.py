@@ -52,6 +52,12 @@ def may_poll() -> bool:
     return hasattr(select, "poll") and not patched_gevent() and not _eventlet_has_patched("thread")
 
 
+def threads_queue_for_gil() -> bool:
+    """Whether the callers are threads of the operating system, of which only one can run Python at a time."""
+    has_gil = getattr(sys, "_is_gil_enabled", lambda: True)()
+    return has_gil and not patched_gevent() and not _eventlet_has_patched("thread")
+
+
 def call_blocking[T](function: Callable[[], T]) -> T:
     """Calls, from a helper, a function that may block. Under gevent a helper is a greenlet of the I/O thread."""
     gevent = patched_gevent()
@@ -95,23 +101,6 @@ def sleep_in_place(seconds: float) -> None:
 
 def for_this_thread(notify: Callable[[], None]) -> Callable[[], None]:
     """Returns a function with which another thread can notify this one. Only their own hub may wake greenlets."""
-    if gevent := patched_gevent():
+    if "gevent" in sys.modules and (gevent := patched_gevent()):  # each wait passes here
         return functools.partial(gevent.get_hub().loop.run_callback_threadsafe, notify)
     return notify
-
-
-class Waiter:
-    """Lets a thread wait for the end of a call."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._lock.acquire()
-        self.notify = for_this_thread(self._lock.release)
-
-    def wait(self, within: float | None = None) -> bool:
-        # Always with a timeout: gevent takes a wait without one for a deadlock.
-        while within is None or within > LONGEST_SLEEP:
-            if self._lock.acquire(True, LONGEST_SLEEP):
-                return True
-            within = within and within - LONGEST_SLEEP
-        return self._lock.acquire(True, within)
