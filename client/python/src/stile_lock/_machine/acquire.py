@@ -63,6 +63,7 @@ class Acquire(Routed):
         "_began",
         "_dangling",
         "_deadline",
+        "_first",
         "_has_asked",
         "_known",
         "_leads",
@@ -79,8 +80,10 @@ class Acquire(Routed):
         "_value",
         "grant",
         "lease_ms",
+        "part_of",
         "renews",
         "share",
+        "until_served",
         "wait_ms",
     )
 
@@ -90,9 +93,6 @@ class Acquire(Routed):
     _line: Line
     _place: Place
     _began: float
-    part_of: Call | None = None  # the call of the user, if that takes several acquires
-    _first: Conn | None = None
-    until_served = False  # its caller skips work if the key is busy, so it waits for its answer (SPEC.md 13.7)
     may_wait_for_node = True  # False if its caller repeats it while no node serves
     _waits_for_node = False  # a call that waits for its answer does that too, if its caller has given no wait
     is_internal = False
@@ -122,6 +122,9 @@ class Acquire(Routed):
         self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
         self.share, self._leads, self._value = share, leads, value
         self.grant: Grant | None = None
+        self.part_of: Call | None = None  # the call of the user, if that takes several acquires
+        self.until_served = False  # its caller skips work at a busy key, so it waits for its answer (SPEC.md 13.7)
+        self._first: Conn | None = None
         self._on_lost = on_lost
         self._deadline = NEVER
         self._limit: Timer | None = None
@@ -205,7 +208,7 @@ class Acquire(Routed):
         elif place.before and place.before.request:
             self._follow(place.before.request.conn, now)
         elif not (self.key in self.machine.releasing and self._follows_release(now)):
-            super().route(now)
+            self._choose(now)
 
     def _follows_release(self, now: float) -> bool:
         """On another connection the acquire could overtake the release, and find the key held."""
@@ -279,7 +282,9 @@ class Acquire(Routed):
         return CLASHES if self._clashes(last) else DELAYS if last.latest > self._deadline + SAME_LIMIT else GOOD
 
     def _may_ask(self, conn: Conn) -> bool:
-        return conn not in self._tried and self._may_follow(conn, 0)
+        if conn in self._tried:
+            return False
+        return self._may_follow(conn, 0) if self._asked else self._needs <= conn.profiles
 
     def _may_follow(self, conn: Conn, rank: int) -> bool:
         """Also excludes a connection that would need a new nonce while a silent server may still grant the old one."""
@@ -454,7 +459,7 @@ class Acquire(Routed):
         conn = request.conn
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
-        if self.lease_ms and not self.is_internal:
+        if answer.lease_ms < self.lease_ms and not self.is_internal:
             self.machine.shortened.check(
                 self.part_of or self, self.key, self.lease_ms, answer.lease_ms, now - self._began
             )
@@ -462,7 +467,7 @@ class Acquire(Routed):
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
                 grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
         # The lease began after the last answered request was sent, which may be this request (SPEC.md 13.11).
-        grant.set_lease(request.sent if self.tries_once else conn.answered_sent, grant.lease)
+        grant.set_lease(request.sent if self.wait_ms == wire.NO_QUEUE else conn.answered_sent, grant.lease)
         left = grant.expires - now
         short = 2 * left < grant.lease or (self._known and 2 * left < self.lease_ms / 1000)
         if left > 0 and not (short and conn.keeps):
@@ -713,7 +718,8 @@ class Acquire(Routed):
     def _leave_line(self, now: float) -> None:
         began = self in self.machine.routed
         self._unconfirmed = None
-        self.machine.timers.cancel(self._limit)
+        if self._limit:
+            self.machine.timers.cancel(self._limit)
         self._stop_routing()
         if began:
             self._line.leave(self._place)

@@ -134,7 +134,7 @@ class Conn:
         self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
-        self.queues: dict[tuple[bytes, bytes], deque[Request]] = {}
+        self.queues: dict[tuple[bytes, bytes], list[Request]] = {}
         self.unanswered: dict[int, Request] = {}  # by their order
         self._orders = itertools.count(1)
         self.answered_sent = 0.0  # the send time of the newest answered request
@@ -174,13 +174,11 @@ class Conn:
         if not self.unanswered:
             self._busy_since = now
         self.unanswered[request.order] = request
-        queue = self.queues.get((op, key))
-        if queue is None:
-            queue = self.queues[op, key] = deque()
-        queue.append(request)
-        if op != b"P":
+        self.queues.setdefault((op, key), []).append(request)
+        is_ping = op == b"P"
+        if not is_ping:
             self.used = now
-        if op != b"P" and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
+        if not is_ping and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
             (self._held_keeps if op in b"KF" else self._held_others).append(line)
             self._fill()
         else:
@@ -230,32 +228,34 @@ class Conn:
         if self._lines.too_long:
             self.reset("the server sent a line of more than 1,024 bytes", now)
             return
-        self._fill()
+        if self._held_keeps or self._held_others:
+            self._fill()
 
     def _answer(self, answer: wire.Answer, now: float) -> None:
         if answer.key == b"?":
             # The error concerns the connection, or a line that the server could not parse.
             self.reset(f"the server answered {answer.code} {answer.text}".rstrip(), now)
             return
-        queue = self.queues.get((answer.request, answer.key))
+        asked = answer.request, answer.key
+        queue = self.queues.get(asked)
         if not queue:
             self.reset("the server sent an answer that matches no request", now)
             return
         request = queue[0]
-        if (
-            (answer.op in (b"R", b"K", b"F") and answer.token != request.token)
-            or (answer.op == b"C" and answer.nonce != request.nonce)
-            or (
-                answer.op == b"A"
-                and self.machine.knows(answer.token)
-                and not (request.owner and request.owner.asked_elsewhere(request))
-            )
-        ):
+        op = answer.op
+        if op == b"A":
+            is_known = self.machine.knows(answer.token)
+            is_foreign = is_known and not (request.owner and request.owner.asked_elsewhere(request))
+        elif op in (b"R", b"K", b"F"):
+            is_foreign = answer.token != request.token
+        else:
+            is_foreign = op == b"C" and answer.nonce != request.nonce
+        if is_foreign:
             self.reset("the server sent an answer that belongs to another request", now)
             return
-        queue.popleft()
+        del queue[0]
         if not queue:
-            del self.queues[request.op, request.key]
+            del self.queues[asked]
         del self.unanswered[request.order]
         if request.sent > self.answered_sent:
             self.answered_sent = request.sent
@@ -263,7 +263,7 @@ class Conn:
             self._ping = None  # even unknown-op shows that the server is alive
             return
         self.used = now
-        if answer.op == b"M":
+        if op == b"M":
             self.machine.troubles += 1
         if request.owner:
             request.owner.answered(request, answer, now)

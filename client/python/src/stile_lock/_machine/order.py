@@ -39,6 +39,7 @@ class Line(Owner):
         self._idle: list[Place] = []
         # The requests that are not known to have reached the queue, with their sequence numbers, oldest call first.
         self._unproven: dict[Conn, dict[Place, int]] = {}
+        self._is_lone_unproven = False  # the request of the only call belongs there too, once another call joins
         self._barriers = _NO_BARRIERS
         self._advancing = False
 
@@ -47,6 +48,9 @@ class Line(Owner):
         self._last = place = Place(last.number + 1 if last else 0, last, route)
         if last:
             last.after = place
+            if self._is_lone_unproven and last.request:
+                self._unproven[last.request.conn] = {last: last.request.order}
+            self._is_lone_unproven = False
         else:
             self.first = place
         return place
@@ -65,15 +69,20 @@ class Line(Owner):
 
     def has_turn(self, place: Place) -> bool:
         """Notes that the call has no request out. Returns whether every earlier call has one."""
-        self._withdraw(place)
+        if place.request:
+            self._withdraw(place)
         if not place.idle:
             place.idle = True
             heapq.heappush(self._idle, place)
         return place is self.first or self._oldest_idle() is place
 
     def sent(self, place: Place, request: Request, now: float) -> None:
-        self._withdraw(place)
+        if place.request:
+            self._withdraw(place)
         place.request, place.parked, place.refused_at = request, False, None
+        if self.first is self._last and not self._barriers:  # no other call can be parked, or needs a proof
+            self._is_lone_unproven = True
+            return
         places = self._unproven.setdefault(request.conn, {})
         in_order = not places or next(reversed(places)) < place
         places[place] = request.order

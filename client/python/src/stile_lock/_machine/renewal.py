@@ -21,16 +21,18 @@ class Renewed(Kept):
 
     conn: Conn
     asked_ms: int
-    released = False
-    on_lost: Callable[[], None] | None = None  # cleared after its one call
-    renews = False
-    leads = False  # a leader is notified before the lease ends
-    dropped = False  # the handle was garbage-collected; set from any thread
+    released: bool
+    on_lost: Callable[[], None] | None  # cleared after its one call
+    renews: bool
+    leads: bool  # a leader is notified before the lease ends
+    dropped: bool  # the handle was garbage-collected; set from any thread
     forgotten = False  # it is dropped, and no release of the handle is on its way to the machine
     _max_hold = _hold_until = NEVER
     _least_notice = 0.0  # a leader's notice before the leases began to shrink
-    _begins = _length = expires = _pause_until = 0.0
-    _timer: Timer | None = None
+    _pause_until = 0.0
+    _begins: float
+    _length: float
+    _timer: Timer | None
 
     def notify_lost(self) -> None:
         if self.on_lost:
@@ -48,11 +50,12 @@ class Renewed(Kept):
     def watch(self) -> None:
         """Sets the timer for the next renewal, or for the end of the lease."""
         timers = self.machine.timers
-        timers.cancel(self._timer)
+        if self._timer:
+            timers.cancel(self._timer)
         if not self.held:
             return
         # Every lock passes here, and min() and max() cost several times as much as a comparison.
-        due = self._notice() if self.on_lost else self.expires
+        due = self._notice() if self.leads and self.on_lost else self.expires
         if self.renews and not self.keeps:
             renewal = self._begins + self._length / 3
             if renewal < self._pause_until:

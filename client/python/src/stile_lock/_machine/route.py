@@ -33,7 +33,7 @@ class RouteHost(CallHost, Protocol):
 class Routed(Call):
     """A call that asks one connection after the other, in rounds, until a server serves it."""
 
-    # With more than 30 attributes outside of slots, CPython builds a large dict for each acquire.
+    # The attributes of every acquire are slots, also those of Call, so that CPython builds no dict for it.
     __slots__ = (
         "_again",
         "_again_at",
@@ -50,7 +50,14 @@ class Routed(Call):
         "_target",
         "_tried",
         "_unserved_since",
+        "done",
+        "error",
         "key",
+        "machine",
+        "max_hold",
+        "notify",
+        "waits_since",
+        "warnings",
     )
 
     machine: RouteHost
@@ -61,7 +68,9 @@ class Routed(Call):
         self, machine: RouteHost, key: bytes, needs: frozenset[bytes], notify: Callable[[], None] | None
     ) -> None:
         """needs are the profiles that the server must have."""
-        super().__init__(machine, notify)
+        Call.__init__(self, machine, notify)
+        self.max_hold = self.warnings = None
+        self.waits_since = NEVER
         self.key, self._needs = key, needs
         self._request: Request | None = None
         self._queue: Queue | None = None  # where it waits for a connection
@@ -100,10 +109,15 @@ class Routed(Call):
     def route(self, now: float) -> None:
         """Sends the request to the next connection, waits for one, or fails."""
         self._leave_queue()
+        self._choose(now)
+
+    def _choose(self, now: float) -> None:
         conn = self._target.conn if self._target else None
-        if conn and conn.usable and not self._supports(conn):
+        if not (conn and conn.usable):
+            self._take_turn(now)
+        elif not self._supports(conn):
             self._unsupported([conn], now)
-        elif conn and conn.usable and conn.has_room and self._may_ask(conn) and not self._shuns(conn):
+        elif conn.has_room and self._may_ask(conn) and not self._shuns(conn):
             self._send(conn, now)
         else:
             self._take_turn(now)
@@ -292,7 +306,8 @@ class Routed(Call):
     def _stop_routing(self) -> None:
         self._leave_queue()
         self._request = None
-        self.machine.timers.cancel(self._again)
+        if self._again:
+            self.machine.timers.cancel(self._again)
         self.machine.routed.pop(self, None)
 
     @property
