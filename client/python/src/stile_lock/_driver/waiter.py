@@ -14,7 +14,7 @@ from .interrupt import is_interrupt
 from .runtime import LONGEST_SLEEP, for_this_thread, monotonic, threads_queue_for_gil
 
 # How long the threads have for their turns: in any case, for each of them, and at most.
-TURNS_BASE, TURNS_EACH, TURNS_MOST = 0.002, 0.0001, 0.02
+TURNS_BASE, TURNS_EACH, TURNS_MOST = 0.004, 0.0001, 0.05
 PAUSE_MIN, PAUSE_MAX = 0.005, 2.0  # after turns that took longer, all threads are woken at once for such a time
 
 
