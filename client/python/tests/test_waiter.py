@@ -62,8 +62,8 @@ def test_late_turns_are_followed_by_a_pause(monkeypatch: pytest.MonkeyPatch) -> 
     waker, late, later = Waker(), [Waiter(), Waiter()], [Waiter(), Waiter()]
     waker.wake(late)
     assert all(waiter.wait(0) for waiter in late), "a second wake-up does no harm"
+    monkeypatch.setattr("stile_lock._driver.waiter._wake_in_turn", lambda waiters: pytest.fail("there is no pause"))
     waker.wake(later)
-    assert later[0].successor is None
     assert later[1].wait(0)
 
 

@@ -45,8 +45,8 @@ class Waiter:
         else:
             if not self._lock.acquire(True, within):
                 return False
-        if self.successor:
-            self.successor()
+        if successor := self.successor:  # the I/O thread may clear it at any time
+            successor()
         return True
 
 
@@ -66,6 +66,7 @@ class Waker:
             self._paused_until = monotonic() + self._pause
             self._pause = min(self._pause * 4, PAUSE_MAX)
         for waiter in waiters:
+            waiter.successor = None
             waiter()
 
 
