@@ -10,7 +10,6 @@ var (
 	viaAccount     = side{name: stileAlone, library: "stile", servers: "Stile with an account"}
 	valkeyWithUser = side{name: "Valkey", library: "valkey", servers: "Valkey with a user"}
 
-	// The first case has 64 callers, because they warm a JIT compiler fastest.
 	cases = []otherCase{
 		{situation{name: "a new key for each pair", callers: 64, variant: "new-key"}, viaStile, valkeyOnDisk},
 		{situation{name: "TLS and an account", callers: 64}, viaAccount, valkeyWithUser},

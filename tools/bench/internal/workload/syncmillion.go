@@ -16,7 +16,7 @@ func millionInSync(r *round) {
 				return err
 			}
 			r.cell("Go client, 64 callers, pairs/s", column, t.rate)
-			// The changes of so many pairs take more than four times the table's size, so the node writes a snapshot.
+			// The changes of so many pairs take several times the table's size, so the node writes a snapshot.
 			longest, err := t.longestWaitDuring(func() error { return t.runPairs(5*locks, r.plan(nonces, 4, 64)) })
 			if err != nil {
 				return err
