@@ -167,6 +167,26 @@ def test_tasks_share_a_loan_beside_a_candidate(by_machine: list[bytes], stile_no
         asyncio.run(main())
 
 
+def test_tasks_get_no_loan_beside_a_candidate_with_a_short_lease(stile_node: str) -> None:
+    async def work(_: stile.AsyncLock) -> None:
+        raise AssertionError("another client leads")
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
+            lent(locks)
+            driver = locks._drive()
+            candidate = asyncio.create_task(locks.lead("leader", work, lease=0.05))
+            await asyncio.sleep(0)
+            await locks.holder("leader")
+            await asyncio.to_thread(until, lambda: len(driver.machine.routed) == 1 and driver._asleep)
+            assert not driver.machine.idle
+            assert driver.loan is None
+            candidate.cancel()
+
+    with stile.Client(stile_node, retry_for=60) as other, other.lock("leader", lease=600):
+        asyncio.run(main())
+
+
 def test_a_thread_gets_no_loan_beside_a_watch(stile_node: str) -> None:
     with ThreadPoolExecutor(1) as pool, stile.Client(stile_node, connect_timeout=60) as locks:
         lent(locks)

@@ -10,7 +10,7 @@ from .._errors import NotGranted, StileError
 from . import wire
 from .address import Address
 from .call import Call, refused
-from .conn import Conn, Owner, Request
+from .conn import LEAST_LEASE_MS, Conn, Owner, Request
 from .delivery import Delivery
 from .grant import Grant, GrantHost
 from .holding import Holding, parse_holding
@@ -148,7 +148,8 @@ class Acquire(Routed):
     @property
     def stands_by(self) -> bool:
         """Its key must have a line, which keeps other acquires from taking the answer to a request of this call."""
-        return self._leads and self in self.machine.routed
+        is_short = 0 < self.lease_ms < LEAST_LEASE_MS  # it could end while a blocked event loop leaves its grant unread
+        return self._leads and not is_short and self in self.machine.routed
 
     @property
     def queued_on(self) -> Conn | None:

@@ -30,6 +30,7 @@ MAX_WAITING = 900
 MAX_UNANSWERED = 1000
 MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
 MAX_STANDING_BY = 100  # so many watches and candidates leave a connection idle, with room for 800 other requests
+LEAST_LEASE_MS = 500  # on a lent connection; a shorter lease could need its renewal before the loan ends
 
 
 class ConnHost(Protocol):
