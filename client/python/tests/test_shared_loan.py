@@ -26,7 +26,7 @@ from test_hosts import run
 
 import stile_lock as stile
 from stile_lock._driver.loan import Loan
-from stile_lock._machine.conn import MAX_UNANSWERED
+from stile_lock._machine.conn import MAX_UNANSWERED, MAX_WAITING
 from stile_lock.testing import Server
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="tasks have a direct path only on Linux")
@@ -204,6 +204,17 @@ def test_the_calls_for_one_key_keep_their_order(stile_node: str) -> None:
             tokens = await asyncio.gather(*(pair(locks, key) for key in ["door", "gate", "hatch"] * 5))
             for first in range(3):
                 assert tokens[first::3] == sorted(set(tokens[first::3]))
+
+    asyncio.run(main())
+
+
+@pytest.mark.usefixtures("gathering")
+def test_a_loan_has_all_the_room_of_its_connections(by_machine: list[bytes], stile_node: str) -> None:  # noqa: F811
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, connect_timeout=60) as locks:
+            lent(locks)
+            await asyncio.gather(*(pair(locks, f"door/{number}") for number in range(2 * MAX_WAITING)))
+            assert by_machine == []
 
     asyncio.run(main())
 
