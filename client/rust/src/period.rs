@@ -100,14 +100,17 @@ impl Period {
 
     /// Returns the longest time from `at` to `until` in a record of this period, in any time zone.
     pub(crate) fn longest_record(&self) -> Duration {
-        let length = match self.0 {
+        self.longest_length() + SKEW
+    }
+
+    fn longest_length(&self) -> Duration {
+        match self.0 {
             Kind::Duration(duration) => duration,
             #[cfg(feature = "calendar")]
             Kind::Calendar(days, _) => Duration::from_hours(24) * days + CHANGE_OF_CLOCKS,
             #[cfg(feature = "calendar")]
             Kind::Clock(minutes, _) => Duration::from_mins(minutes.into()),
-        };
-        length + SKEW
+        }
     }
 
     pub(crate) fn span(&self, now: SystemTime, wait: Option<Duration>) -> Result<Span> {
