@@ -74,8 +74,7 @@ public final class Speed {
 
   private static Pair pairOf(String style, Block block) {
     return switch (style) {
-      case "threads/new-key" ->
-          _ -> block.run("speed/new/" + NEW_KEYS.incrementAndGet(), () -> {});
+      case "threads/new-key" -> _ -> block.run("speed/new/" + NEW_KEYS.incrementAndGet(), () -> {});
       case "threads/hold" ->
           key -> block.run(key, () -> LockSupport.parkNanos(LONG_HOLD.toNanos()));
       default -> key -> block.run(key, () -> {});
