@@ -19,6 +19,7 @@ from test_direct import by_machine, lent, until  # noqa: F401
 from test_shared_loan import Crowd
 
 import stile_lock as stile
+from stile_lock._driver.loan import Attempt, Loan
 from stile_lock._driver.runtime import may_poll
 from stile_lock._machine.timers import NEVER
 from stile_lock.testing import Server
@@ -80,6 +81,32 @@ def busy_threads(locks: stile.Client) -> Iterator[None]:
             is_over.set()
         for caller in callers:
             caller.result()
+
+
+def test_the_requests_of_a_relay_are_written_before_the_next_read(
+    stile_node: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Their time limits have begun, and a read gives up the GIL, which another thread may keep for long."""
+    with stile.Client(stile_node, connect_timeout=60) as locks:
+        crowded(locks)
+        driver = locks._drive()
+        select = driver._selector.select
+        unwritten: list[bytes] = []
+
+        def noting_select(timeout: float) -> object:
+            unwritten.extend(bytes(conn.out) for conn in driver._sockets if conn.out)
+            return select(timeout)
+
+        def send_and_end(loan: Loan, attempt: Attempt) -> bool:
+            loan._looked = NEVER  # so that the request waits for the flush
+            driver.post(lambda machine, now: None)
+            return send(loan, attempt)
+
+        send = Loan.send
+        monkeypatch.setattr(driver._selector, "select", noting_select)
+        monkeypatch.setattr(Loan, "send", send_and_end)
+        pair(locks, "door")
+        assert unwritten == []
 
 
 def test_the_last_thread_of_a_crowd_gets_its_own_loan_again(stile_node: str) -> None:
