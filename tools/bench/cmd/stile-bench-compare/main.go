@@ -71,6 +71,7 @@ func main() {
 	for _, w := range workload.Parts {
 		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
 	}
+	help += fmt.Sprintf("\nA workload of --peers that runs only if it is named:\n\n  %-12s %s\n", workload.Cases.Name, workload.Cases.Help)
 	var f flags
 	k := kong.Parse(&f, kong.Name("stile-bench-compare"), kong.Description(help))
 	if f.Echo != "" {
@@ -109,6 +110,9 @@ func (f *flags) compare(ctx context.Context) error {
 	}
 	if f.Peers && (f.Parts || len(f.Workload) > 0) {
 		list = slices.Concat(workload.Peers, workload.Parts)
+	}
+	if f.Peers && len(f.Workload) > 0 {
+		list = append(list, workload.Cases)
 	}
 	env.Duration, env.Warmup = cmp.Or(f.Duration, env.Duration), cmp.Or(f.Warmup, env.Warmup)
 	if f.Rounds < 1 {

@@ -1,5 +1,8 @@
 package workload
 
+// Cases compares each client with its rival in further situations. Its figures are only printed.
+var Cases = Workload{"cases", "each client with TLS and an account, in quorum mode, with new keys, with holds and with 512 callers", watched(otherCases), 5}
+
 // otherCase is a situation with the two sides that are compared in it.
 type otherCase struct {
 	situation

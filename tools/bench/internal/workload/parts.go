@@ -11,7 +11,6 @@ import (
 // Parts lists the workloads for those figures of the performance page that [Peers] don't measure.
 // Each has a block of the page: a table with a row for each figure, and a column for each variant.
 var Parts = []Workload{
-	{"cases", "each client with TLS and an account, in quorum mode, with new keys, with holds and with 512 callers", watched(otherCases), 5},
 	part("sync", "the Go client on one and on three default nodes, beside Valkey on disk", 10, besideValkeyOnDisk),
 	part("ways", "one default node through HTTP and stile lock, and with a contended key, beside async mode", 3, waysToLock),
 	part("sync-million", "one default node with a million locks: throughput, the longest wait, and a restart", 1, millionInSync),
