@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Conn, Request } from "../src/machine/conn.js";
 import { type Entry, List, SmallSet } from "../src/machine/list.js";
+import { PAST_GRANTS, PastTokens } from "../src/machine/past-tokens.js";
 import { Turns } from "../src/machine/pool.js";
 import { FastRelease } from "../src/machine/second-try.js";
+import { Timer, Timers } from "../src/machine/timers.js";
 import { TokenMap } from "../src/machine/token-map.js";
 import { dice, World } from "./world.js";
 
@@ -54,6 +56,53 @@ test("a TokenMap has the entries of a Map, also of tokens that end in the same d
 		}
 		assert.deepEqual([map.size, new Set(map.values())], [expected.size, new Set(expected.values())]);
 	}
+});
+
+test("PastTokens has exactly the last tokens, also of those that end in the same digits", () => {
+	const roll = dice(4);
+	const heads = ["", "1", "184467440736", "184467440735"];
+	const draw = () => `${heads[roll(heads.length)]}${10_000_000 + 256 * roll(500)}`;
+	const added: string[] = [];
+	const past = new PastTokens();
+	for (let step = 0; step < 4 * PAST_GRANTS; step++) {
+		for (const token of [draw(), added.at(-PAST_GRANTS) ?? draw(), added.at(-PAST_GRANTS - 1) ?? draw()]) {
+			assert.equal(past.has(token), added.includes(token, -PAST_GRANTS), token);
+		}
+		const token = draw();
+		added.push(token);
+		past.add(token);
+	}
+});
+
+test("timers run in the order of their times, and then of their setting", () => {
+	const roll = dice(5);
+	const timers = new Timers();
+	const ran: number[] = [];
+	const all = Array.from({ length: 20 }, (_, id) => new Timer(timers, () => ran.push(id)));
+	const expected = new Map<number, number>();
+	for (let now = 0; now < 2000; now++) {
+		for (let changes = roll(4); changes > 0; changes--) {
+			const id = roll(all.length);
+			expected.delete(id);
+			if (roll(3) === 0) {
+				all[id]?.stop();
+			} else {
+				const at = now + roll(30) - 3;
+				expected.set(id, at);
+				all[id]?.set(at);
+			}
+		}
+		assert.ok(timers.next() <= Math.min(...expected.values()));
+		const due = [...expected].filter(([, at]) => at <= now).sort(([, a], [, b]) => a - b);
+		const ids = due.map(([id]) => id);
+		timers.run(now);
+		assert.deepEqual(ran.splice(0), ids);
+		assert.ok(timers.next() > now);
+		for (const id of ids) {
+			expected.delete(id);
+		}
+	}
+	assert.equal(timers.size, expected.size);
 });
 
 test("the first connection that suits follows the order of the rotation", () => {
@@ -146,7 +195,7 @@ test("a fast release is known until its answer, although the tables are copied",
 	const release = new FastRelease(machine.fastReleases, grant, undefined);
 	world.act(() => grant.release(release, world.now));
 	for (let i = 0; i < 3000; i++) {
-		machine.forget(`other-${i}`);
+		machine.forget(String(1_000_000 + i));
 	}
 	assert.deepEqual(machine.fastReleases.of("door"), [release]);
 	world.run(10);

@@ -38,8 +38,8 @@ const servesCancel = (conn: Conn): boolean => conn.resumes;
  * After that a release is still owed, and is resent every 3 s until the lease ends.
  */
 export class Delivery extends Call<DeliveryHost> implements Owner {
-	/** Whether the next acquire of the key follows it. */
-	isFollowed: boolean;
+	/** Whether the next acquire of the key follows this cancel, as it follows each release. */
+	isFollowed = false;
 	/** Whether a server has answered that the lock is released, or not held. */
 	isConfirmed = false;
 	/** Called once, with that answer, even if it comes after the call has ended. */
@@ -54,7 +54,8 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 	private copies = 0;
 	private pending = 0;
 	private retries = 0;
-	protected last: Conn | undefined;
+	private last: Conn | undefined;
+	protected firstCopy: Request | undefined;
 	private turns = new Turns(this.machine.pool);
 	private needsConnection = false; // resend as soon as a connection is live
 	private readonly timer = new Timer(this.machine.timers, this.onTimer.bind(this));
@@ -69,7 +70,6 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 		notify: Notify | undefined,
 	) {
 		super(machine, notify);
-		this.isFollowed = op === "R";
 	}
 
 	private get name(): string {
@@ -175,9 +175,8 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 		const line = this.op === "R" ? wire.release(this.key, this.proof) : wire.cancel(this.key, this.proof);
 		const request = conn.send(this.op, this.key, line, this, now);
 		request.token = request.nonce = this.proof;
-		if (this.isFollowed) {
-			conn.releases.set(this.key, request);
-		}
+		request.isFollowed = this.isFollowed;
+		this.firstCopy ??= request;
 	}
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
@@ -185,9 +184,6 @@ export class Delivery extends Call<DeliveryHost> implements Owner {
 		if (this.claimRecord && request.op === "F") {
 			this.recordAnswered(this.claimRecord, request, answer, now);
 			return;
-		}
-		if (request.conn.releases.get(this.key) === request) {
-			request.conn.releases.delete(this.key);
 		}
 		if (this.done) {
 			this.answeredLate(request, answer, now);

@@ -15,6 +15,7 @@
  * - timers.ts: what is due
  * - list.ts: a list and a set that allocate little
  * - token-map.ts: a table of tokens
+ * - past-tokens.ts: the tokens of the last grants that have ended
  * - wire.ts: the lines of the protocol (2 to 5), and what an answer says of a holder (4.9)
  *
  * Connections:
@@ -66,6 +67,7 @@ import type { Lifelines } from "./lifeline.js";
 import { List } from "./list.js";
 import { LongWaits } from "./long-wait.js";
 import type { Order } from "./order.js";
+import { PAST_GRANTS, PastTokens } from "./past-tokens.js";
 import { Pool } from "./pool.js";
 import { verify } from "./renewal.js";
 import type { Search } from "./route.js";
@@ -77,7 +79,6 @@ import { TokenMap } from "./token-map.js";
 import * as wire from "./wire.js";
 
 const MAX_CALLS = 100_000;
-const PAST_GRANTS = 1024;
 
 export class Machine extends Effects implements ConnHost, EndpointHost, AcquireHost {
 	/** The ends of leases, and their renewals. They come before everything else that is due. */
@@ -108,9 +109,7 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
 	readonly shortened = new ShortenedLeases((message) => this.log("warn", message));
 
-	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Map is slow.
-	private past = new TokenMap<true>();
-	private olderPast = new TokenMap<true>();
+	private readonly past = new PastTokens();
 	private nonces = 0;
 	private readonly longWaits: LongWaits;
 	// An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
@@ -246,13 +245,14 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	}
 
 	nonce(): string {
-		const count = ++this.nonces;
-		return this.settings.nonces + (this.lifelines ? count.toString(36) : count); // a tie leaves only 11 characters
+		this.nonces++;
+		// A tie leaves only 11 characters. V8 would also put decimal digits into a cache, which keeps them from dying young.
+		return this.settings.nonces + this.nonces.toString(36);
 	}
 
 	/** Whether a call has already received this grant. */
 	knows(token: string): boolean {
-		return this.grants.has(token) || this.past.has(token) || this.olderPast.has(token);
+		return this.grants.has(token) || this.past.has(token);
 	}
 
 	/** Returns the lock with this key and token, if this client holds it. */
@@ -264,10 +264,8 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	/** Removes a grant. Its token is remembered for a while, in case a server sends it twice. */
 	forget(token: string): void {
 		this.grants.delete(token);
-		this.past.set(token, true);
-		if (this.past.size > PAST_GRANTS) {
-			this.olderPast = this.past;
-			this.past = new TokenMap();
+		this.past.add(token);
+		if (this.past.count % PAST_GRANTS === 0) {
 			this.copyTables();
 		}
 	}

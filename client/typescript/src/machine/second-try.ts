@@ -89,7 +89,7 @@ export class FastRelease extends AwaitableDelivery {
 			this.list();
 		}
 		super.start(now, expires);
-		this.first = this.last?.releases.get(this.key);
+		this.first = this.firstCopy; // a later copy may have left after an acquire
 	}
 
 	protected override onTimer(now: number): void {

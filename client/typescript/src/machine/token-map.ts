@@ -11,12 +11,21 @@ class Bucket<T> {
 const HASHED_DIGITS = 8;
 const ZERO = "0".charCodeAt(0);
 
-function hashOf(token: string): number {
-	let hash = 0;
+export function lastDigits(token: string): number {
+	let number = 0;
 	for (let i = Math.max(0, token.length - HASHED_DIGITS); i < token.length; i++) {
-		hash = 10 * hash + token.charCodeAt(i) - ZERO;
+		number = 10 * number + token.charCodeAt(i) - ZERO;
 	}
-	return hash;
+	return number;
+}
+
+/** The other digits. There are at most 12, so a number holds them exactly. */
+export function firstDigits(token: string): number {
+	let number = 0;
+	for (let i = 0; i < token.length - HASHED_DIGITS; i++) {
+		number = 10 * number + token.charCodeAt(i) - ZERO;
+	}
+	return number;
 }
 
 /**
@@ -28,15 +37,15 @@ export class TokenMap<T> {
 	private buckets = new Map<number, Bucket<T>>();
 
 	get(token: string): T | undefined {
-		return find(this.buckets.get(hashOf(token)), token)?.value;
+		return find(this.buckets.get(lastDigits(token)), token)?.value;
 	}
 
 	has(token: string): boolean {
-		return find(this.buckets.get(hashOf(token)), token) !== undefined;
+		return find(this.buckets.get(lastDigits(token)), token) !== undefined;
 	}
 
 	set(token: string, value: T): void {
-		const hash = hashOf(token);
+		const hash = lastDigits(token);
 		const next = this.buckets.get(hash);
 		const found = find(next, token);
 		if (found) {
@@ -48,7 +57,7 @@ export class TokenMap<T> {
 	}
 
 	delete(token: string): void {
-		const hash = hashOf(token);
+		const hash = lastDigits(token);
 		let previous: Bucket<T> | undefined;
 		let bucket = this.buckets.get(hash);
 		while (bucket && bucket.token !== token) {
