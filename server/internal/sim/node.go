@@ -166,7 +166,7 @@ func (n *node) start() {
 		p.member = p.priority
 	}
 	if p.stores() {
-		p.n.must(p.priority.Restore(saved, p.clock))
+		p.n.must(p.priority.Restore(saved, p.clock, inTwoParts))
 		s.noteRestored(p)
 		p.store.kick()
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"time"
@@ -54,6 +55,11 @@ func (p *process) openStore(cfg *cluster.Config) *cluster.Saved {
 	file.Attach(p, p.store.kick)
 	cfg.Disk, cfg.PeerWait = file, p.s.plan.peerWait
 	return saved
+}
+
+// inTwoParts is a cluster.InParts that gives each shard a part of its own.
+func inTwoParts(load func(part, parts int) error) error {
+	return errors.Join(load(1, shardCount), load(0, shardCount))
 }
 
 // beginTerm is called with the log of a new term.

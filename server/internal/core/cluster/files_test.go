@@ -98,7 +98,7 @@ func (n *node) Used() bool     { return n.locked }
 func (n *node) StandStill()    {}
 func (n *node) Stored(uint64)  {}
 
-func (n *node) Restore(at replication.Position, _ func(func(*replication.Record)) error) (replication.Epoch, int, error) {
+func (n *node) Restore(at replication.Position, _ func(func(*replication.Record)) error, _ InParts) (replication.Epoch, int, error) {
 	n.position, n.restored, n.locked = at, true, n.files.written.locked
 	if n.locked {
 		return at.Term, 1, nil

@@ -13,6 +13,7 @@
 //   - environment.go: what every member does through the loop
 //   - driver.go: what the loop leaves to the driver of an algorithm
 //   - priority.go, tablefile.go: the driver of package cluster, and the stored table that sync mode adds to it
+//   - parts.go: loading the stored table on several cores
 //   - quorum.go: the driver of package quorum
 //   - links.go: the events of the links with the peers
 //   - settings.go: the settings that are compared in a handshake, and a handshake that fails after a reload

@@ -32,7 +32,7 @@ func (d *Priority) newMemberWith(cfg cluster.Config, env environment, now time.D
 	if d.Saved == nil {
 		return d.member, nil
 	}
-	return d.member, d.member.Restore(d.Saved, d.loop.cfg.Clock)
+	return d.member, d.member.Restore(d.Saved, d.loop.cfg.Clock, onAllCores)
 }
 
 func (d *Priority) writeFiles()            {}
