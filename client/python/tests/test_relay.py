@@ -5,18 +5,15 @@ from __future__ import annotations
 import contextlib
 import random
 import signal
-import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
-from test_client import certificate
 from test_direct import by_machine, lent, until  # noqa: F401
-from test_shared_loan import Crowd
+from test_shared_loan import Crowd, flags_and_options
 
 import stile_lock as stile
 from stile_lock._driver.loan import Attempt, Loan
@@ -47,12 +44,7 @@ def pair(locks: stile.Client, key: str) -> int:
 
 @pytest.mark.parametrize(("secure", "fast"), [(False, False), (False, True), (True, False)])
 def test_a_crowd_needs_no_machine(by_machine: list[bytes], tmp_path: Path, secure: bool, fast: bool) -> None:  # noqa: F811
-    flags: list[str] = []
-    options: dict[str, Any] = {"connect_timeout": 60, "fast_release": fast}
-    if secure:
-        cert, key = certificate(tmp_path)
-        flags = [f"--tls-cert={cert}", f"--tls-key={key}"]
-        options["tls"] = ssl.create_default_context(cafile=cert)
+    flags, options = flags_and_options(tmp_path, secure, fast)
     keys = [f"door/{number}" for number in range(16)]
     with Server(flags=flags) as server, stile.Client(server.addresses, **options) as locks:
         crowded(locks)

@@ -77,6 +77,16 @@ def gathered(locks: stile.AsyncClient) -> int:
     return len(loan._gathered) if loan else 0
 
 
+def flags_and_options(tmp_path: Path, secure: bool, fast: bool) -> tuple[list[str], dict[str, Any]]:
+    flags: list[str] = []
+    options: dict[str, Any] = {"connect_timeout": 60, "fast_release": fast}
+    if secure:
+        cert, key = certificate(tmp_path)
+        flags = [f"--tls-cert={cert}", f"--tls-key={key}"]
+        options["tls"] = ssl.create_default_context(cafile=cert)
+    return flags, options
+
+
 @pytest.mark.usefixtures("gathering")
 @pytest.mark.parametrize(("loop", "secure", "fast"), list(itertools.product(LOOPS, [False, True], [False, True])))
 def test_tasks_use_their_own_loop(
@@ -87,12 +97,7 @@ def test_tasks_use_their_own_loop(
     secure: bool,
     fast: bool,
 ) -> None:
-    flags: list[str] = []
-    options: dict[str, Any] = {"connect_timeout": 60, "fast_release": fast}
-    if secure:
-        cert, key = certificate(tmp_path)
-        flags = [f"--tls-cert={cert}", f"--tls-key={key}"]
-        options["tls"] = ssl.create_default_context(cafile=cert)
+    flags, options = flags_and_options(tmp_path, secure, fast)
     writes, write = itertools.count(), Loan._write
     monkeypatch.setattr(Loan, "_write", lambda loan, link: (next(writes), write(loan, link)))
 
