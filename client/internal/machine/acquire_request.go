@@ -126,14 +126,14 @@ func (a *acquire) timedOut(r *request, ans *answer) {
 		a.route() // to join the queue
 		return
 	}
+	holding, isNamed := protocol.ParseHolding(ans.line)
 	mayHaveBeenHeld := a.search.wasRefused && m.now-r.sent <= MaxHeld
-	provesBusy := a.AwaitsServer && a.Wait < 0
-	if mayHaveBeenHeld && !provesBusy {
+	isFromActive := a.Wait < 0 || isNamed // SPEC.md 13.7
+	if mayHaveBeenHeld && !isFromActive {
 		a.search.note(r.conn.endpoint, "answered that the wait is over, but may not have served")
 		a.search.endsUnserved = true
 	}
 	a.own.refusedOn = r.conn
-	holding, isNamed := protocol.ParseHolding(ans.line)
 	if isNamed {
 		a.history.holding = new(holding)
 	}

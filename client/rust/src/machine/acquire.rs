@@ -247,11 +247,13 @@ impl Acquire {
                     self.attempt = Attempt::default();
                     return self.route(m);
                 }
-                // A server that merely holds requests answers with a timeout, too, when a wait ends.
-                let is_contended =
-                    !self.declined || m.now > request.sent + MAX_HELD || self.options.awaits_node;
                 let holding =
                     if let Reply::TimedOut(holding) = reply { holding.as_ref() } else { None };
+                // A server that merely holds requests answers with a timeout, too, when a wait ends.
+                // But it names no holder, and a try has no wait (SPEC.md 13.7).
+                let may_be_held = self.declined && m.now <= request.sent + MAX_HELD;
+                let is_from_active = self.options.wait == Some(Duration::ZERO) || holding.is_some();
+                let is_contended = is_from_active || !may_be_held;
                 self.time_out(is_contended, Some(request.position), holding, m);
             }
         }

@@ -30,6 +30,7 @@ mod plaintext;
 mod release_token;
 mod resume;
 mod round_trips;
+mod routine;
 mod scoped;
 mod skipping;
 mod stuck;

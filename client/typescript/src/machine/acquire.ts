@@ -385,9 +385,11 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 				this.answerLost = hasOthers && !this.triesOnce;
 				this.dangling = this.answerLost || this.asked.size > 0;
 			}
-			// A node that is not active also answers T when the wait ends. A try has no wait that could end (SPEC.md 12.3).
-			const mayBeHeld = this.declined && now <= request.sent + HELD_BY_SERVER && !this.awaitsNode;
-			this.timeOut(mayBeHeld, now, wire.parseHolding(answer.line));
+			// A node that is not active also answers T when a wait ends, but names no holder. A try has no wait (SPEC.md 13.7).
+			const holding = wire.parseHolding(answer.line);
+			const isFromActive = this.triesOnce || holding !== undefined;
+			const mayBeHeld = this.declined && now <= request.sent + HELD_BY_SERVER;
+			this.timeOut(mayBeHeld && !isFromActive, now, holding);
 		} else if (answer.op === "M") {
 			this.moved(request, answer, now);
 		} else if (answer.code === "superseded" && this.dangling) {

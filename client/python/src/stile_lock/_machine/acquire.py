@@ -356,11 +356,14 @@ class Acquire(Routed):
                 # A node that holds requests knows nothing of the other requests with this nonce (SPEC.md 13.6).
                 others = self._request_lost or bool(self._asked)
                 self._dangling = self._lost = others and not self.tries_once
+            holding = parse_holding(answer.line)
             if self._waits_for_node:  # without a nonce, the holder may be this call's own lost grant
                 unserved = self._lost and not request.nonce
+            elif self.tries_once or holding:  # only the active node answers like this (SPEC.md 13.7)
+                unserved = False
             else:  # a node that is not active also answers T when the wait ends
                 unserved = self._refused and now <= request.sent + HELD_BY_SERVER
-            self._time_out(request, now, unserved, parse_holding(answer.line))
+            self._time_out(request, now, unserved, holding)
         elif answer.op == b"M" or answer.code in NOT_SERVING:
             self._not_served(request, answer, now)
         elif answer.code == "superseded" and self._dangling:

@@ -384,8 +384,9 @@ public final class Acquire extends Seeker<Grant> {
       route.restartAt(request.connection);
       proceed(now);
     } else {
-      // A node that only holds requests never answers a wait of -1 like this: SPEC.md 13.6.
-      boolean unserved = !awaitsNode && route.mayHaveBeenHeld(request, now);
+      // A node that only holds requests names no holder, and has no T for a try: SPEC.md 13.7.
+      boolean isFromActive = terms.waitMillis() == Wire.NO_QUEUE || holding != null;
+      boolean unserved = !isFromActive && route.mayHaveBeenHeld(request, now);
       timeOut(unserved, holding, now);
     }
   }
