@@ -43,12 +43,11 @@ func (c *Client) paramsOfHandle(opts []AcquireOption) params {
 }
 
 // TryAcquire is an Acquire that does not wait: the caller holds the lock, or
-// the error is [ErrBusy] or another of Acquire's. Without [AwaitAnswer] it returns within 200 ms,
-// whatever happens on the way: that is also all the time it has to find a
-// server that serves, whatever [RetryFor] says. If nobody answers within it,
+// the error is [ErrBusy] or another of Acquire's. It waits up to 2 seconds for a slow answer, but
+// does not retry through an outage, whatever [RetryFor] says. If no active server answers,
 // the error is an [ErrTimeout] that does not match ErrBusy, and says nothing about
-// who holds the key. Where that is too short, as during a failover, use
-// [Client.RunIfFree], or Acquire with a short [Wait]. Wait among the options of TryAcquire has no
+// who holds the key. To ride out a failover, use
+// [Client.RunIfFree] or [AwaitAnswer]. Wait among the options of TryAcquire has no
 // effect. The call takes longer if it waits for this client's own unanswered release of the key, as
 // with [FastRelease], or for a slow [Logger].
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {

@@ -101,9 +101,9 @@ func TestTimeoutAtNodesThatDoNotServe(t *testing.T) {
 		wait   time.Duration
 		ms     int64
 	}{
-		{"kept, not to wait", keeping(2 * time.Second), -1, 200},
+		{"kept, not to wait", keeping(2 * time.Second), -1, 2000},
 		{"kept, to wait for long", keeping(2 * time.Second), 21 * time.Second, 21_000},
-		{"hanging, not to wait", silent, -1, 200},
+		{"hanging, not to wait", silent, -1, 2000},
 		{"hanging, to wait", silent, time.Second, 1200},
 	} {
 		virtual(t, func(w *world) {

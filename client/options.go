@@ -143,7 +143,7 @@ func Logger(log *slog.Logger) Option {
 //
 // An acquire that stood in the queue for more than 3 seconds has all of d again
 // when it loses its place. Where all servers refuse the secret it ends at
-// once. It does not lengthen [Client.TryAcquire], which has 200 ms in all, nor the 5 seconds of a
+// once. It does not lengthen [Client.TryAcquire], nor the 5 seconds of a
 // release. [Client.Resume] looks for a server for d, or for 5 seconds if that is longer.
 func RetryFor(d time.Duration) Option {
 	return func(c *config) {
@@ -345,8 +345,8 @@ func Value(value string) AcquireOption {
 }
 
 // AwaitAnswer is for an acquire whose caller skips its work if the key is busy. Without it, the server's
-// answer has 200 ms after the limit on waiting, which is too short for a server that is far away or has a
-// slow disk. With it, the call waits for an answer that is on its way, within the time of [RetryFor].
+// answer has 200 ms after the limit on waiting, or 2 seconds if the call does not queue.
+// With it, the call waits for an answer that is on its way, within the time of [RetryFor].
 //
 // A call that does not queue also looks for a server that serves, also while none can be reached, for the
 // time search. With 0, it looks as long as an acquire without a limit does.

@@ -83,17 +83,6 @@ func TestCallsOfOneClientGetAllFreeSharesInSpiteOfSlowAnswers(t *testing.T) {
 	})
 }
 
-func TestASingleTryDoesNotWaitForASlowAnswer(t *testing.T) {
-	virtual(t, func(w *world) {
-		w.nodeServer("far:1", newNode(), slow)
-		_, err := w.client("far:1").TryAcquire(bg, "k")
-		if !timedOutUnserved(err) {
-			t.Errorf("the error is %v", err)
-		}
-		w.wantMs("it returned", 500) // after the hello
-	})
-}
-
 func TestAnOutageEndsACallThatAwaitsItsAnswer(t *testing.T) {
 	for name, test := range map[string]struct {
 		fault func(s *server)

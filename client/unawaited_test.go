@@ -154,7 +154,7 @@ func TestAbandonedGrantNeverRefusesTheSecondTry(t *testing.T) {
 			w.grantingLate(refusesFor)
 			c := w.client("n0:5625", FastRelease())
 			check(t, c.Do(bg, "k", noWork))
-			_, err := c.TryAcquire(bg, "k")
+			_, err := c.Acquire(bg, "k", Wait(time.Millisecond))
 			if !want(err) || w.ms() > 5300 {
 				t.Errorf("with cancels refused for %v, at %d ms: %v", refusesFor, w.ms(), err)
 			}

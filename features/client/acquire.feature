@@ -26,12 +26,12 @@ Feature: A client acquires a lock from the active server
       Then Ann's acquire ends with timeout, 0.7 s later
 
     @C-13.6-own-clock-try @core @must @timed
-    Scenario: Without an answer a call that does not queue ends 200 ms after its start
+    Scenario: Without an answer a call that does not queue ends between 200 ms and 2 s after its start
       Given 2 servers
       And each server leaves each A unanswered
       And the client is connected to servers 1 and 2
       When Ann tries door
-      Then Ann's acquire ends with timeout, 0.2 s later
+      Then Ann's acquire ends with timeout, 0.2 to 2 s later
 
     @C-13.6-server-timeout @core @must @timed
     Scenario: T ends the call as timed out

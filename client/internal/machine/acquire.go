@@ -13,6 +13,8 @@ const (
 	maxCalls = 100_000
 	// answerGrace is added to a limit on waiting, for the way of the answer (SPEC.md 13.6).
 	answerGrace = 200 * time.Millisecond
+	// tryFor is how long after its start a try waits for a slow answer (SPEC.md 13.7).
+	tryFor = 2 * time.Second
 	// ignoredAfter is the least time that a skipping block gives a node that answers only pings (SPEC.md 13.7).
 	ignoredAfter = 13 * time.Second
 	// lateAnswerFor is how long after its limit such a block also waits on a silent connection (SPEC.md 13.7).
@@ -43,6 +45,8 @@ type Options struct {
 	Redials bool
 	// EndWork becomes [Grant.EndWork].
 	EndWork func(cause error)
+
+	isBrief bool // it does not queue, but is not the caller's try, so it has only its 200 ms
 }
 
 // endWait is for a further acquire of a call whose wait is over. That acquire does not queue. It may await its answer,
@@ -52,6 +56,7 @@ func (o *Options) endWait() {
 		o.SearchFor = answerGrace
 	}
 	o.Wait = protocol.NoQueue
+	o.isBrief = true
 }
 
 // acquires has the acquires that are under way.
@@ -184,6 +189,10 @@ func (a *acquire) onLimit() {
 		a.limitAt = a.deadline + answerGrace
 		return
 	}
+	if a.tryGoesOn() {
+		a.limitAt = min(now+answerGrace, a.began+tryFor)
+		return
+	}
 	a.judgeService()
 	if a.AwaitsServer && a.search.endsUnserved && a.mayStillBeServed() {
 		a.search.endsUnserved = false
@@ -191,6 +200,20 @@ func (a *acquire) onLimit() {
 		return
 	}
 	a.giveUp(ErrTimeout)
+}
+
+// tryGoesOn reports whether the call is a try that waits for a slow answer after its 200 ms (SPEC.md 13.7).
+func (a *acquire) tryGoesOn() bool {
+	now := a.m.now
+	isTry := a.Wait < 0 && !a.isBrief && !a.AwaitsServer
+	isSent := a.state == acquireSent || a.state == acquireConfirming
+	if !isTry || !isSent || now >= a.began+tryFor {
+		return false
+	}
+	isRetry := a.search.rounds > 0 || a.history.hasMoved
+	isLateRetry := isRetry && a.request.sent >= a.began+answerGrace
+	waitsForKey := a.state == acquireSent && a.isBehind(func(r *request) bool { return r.deadline > now })
+	return a.request.conn.isUsable() && !isLateRetry && !waitsForKey
 }
 
 // judgeService decides whether anything tells that a server has the acquire in its queue. If nothing does, its

@@ -35,7 +35,7 @@ def tries_behind_a_wait(world: World, server: Server, count: int) -> None:
     server.on["A"] = None
     world.acquire()
     calls = [world.acquire(wait=0) for _ in range(count)]
-    world.run(1)
+    world.run(2.1)
     assert all(call.error for call in calls)
 
 

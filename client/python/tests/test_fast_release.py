@@ -119,7 +119,7 @@ def test_a_release_that_a_silent_server_holds_up_delays_no_try(fast: bool, after
     world.run(after)
     assert b"door" in world.machine.hurried
     call = world.acquire(wait=0)
-    world.ends(call, 0.25)
+    world.ends(call, 0.25 if after == 1 else 1.45)  # a new connection has yet to fall silent
     assert isinstance(call.error, stile.NotGranted)
     assert call.error.unserved
 
@@ -209,7 +209,7 @@ def test_an_abandoned_grant_does_not_refuse_the_second_try(cancel_arrives: bool)
     if cancel_arrives:
         world.later(1, lambda: table.serve(server))
     assert leave_block(world, grant)
-    call = world.acquire(wait=0)
+    call = world.acquire(wait=0.001)
     world.ends(call, 1.3 if cancel_arrives else 5.3)
     if cancel_arrives:
         assert call.grant, call.error

@@ -225,12 +225,12 @@ def test_retry_for_also_waits_for_servers_that_can_not_be_reached() -> None:
     assert call.grant
 
 
-def test_trying_once_takes_200_ms_at_most() -> None:
+def test_trying_once_takes_2_s_at_most() -> None:
     world = two()
     for server in world.servers.values():
         server.on["A"] = None
     call = world.acquire(wait=0)
-    assert 0.19 < world.ends(call, 1) < 0.21
+    assert 1.99 < world.ends(call, 3) < 2.01
     assert isinstance(call.error, errors.NotGranted)
     assert call.error.unserved
 

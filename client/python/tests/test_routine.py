@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from world import World
+from test_values import begin
+from world import Answer, Server, World
 
 import stile_lock as stile
+from stile_lock._machine.several import AcquireAll
 
 
 def connected(*addresses: str, retry_for: float | None = None) -> World:
@@ -24,3 +26,87 @@ def test_an_answer_of_the_active_node_decides(wait: float, answer: str, is_busy:
     assert isinstance(call.error, stile.NotGranted)
     assert call.error.unserved != is_busy
     assert len(cut_off.received) == 1
+
+
+def after(seconds: float, line: str) -> Answer:
+    def answer(server: Server, fields: list[str]) -> None:
+        conn, text = server.asking, line.replace("KEY", fields[1]).replace("TOKEN", str(next(server.world.tokens)))
+        server.world.later(seconds, lambda: server.world.sends(server, conn, text))
+
+    return answer
+
+
+GRANT, REFUSAL = "A KEY TOKEN 30", "E A KEY no-active"
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_mute", "is_granted", "takes"),
+    [
+        pytest.param(after(0.6, GRANT), None, False, True, 0.6, id="a slow grant"),
+        pytest.param(after(0.3, "M A k s2:1"), after(0.3, GRANT), False, True, 0.6, id="a slow redirect"),
+        pytest.param(None, None, False, False, 2, id="only pings are answered"),
+        pytest.param(None, None, True, False, 1.2, id="nodes that hang"),
+        pytest.param(REFUSAL, REFUSAL, False, False, 0.2, id="no active node"),
+        pytest.param(after(0.12, REFUSAL), after(0.12, REFUSAL), False, False, 0.4, id="slow refusals"),
+    ],
+)
+def test_a_try_waits_for_a_slow_answer(
+    first: Answer, second: Answer, is_mute: bool, is_granted: bool, takes: float
+) -> None:
+    world = connected("s1:1", "s2:1", retry_for=60)
+    for server, answer in zip(world.servers.values(), (first, second), strict=True):
+        server.on["A"], server.silent = answer, is_mute
+    call = world.acquire("k", 0)
+    # The connection falls silent at one of the try's looks, or just after it.
+    assert takes - 0.01 < world.ends(call, 3) < takes + (0.21 if is_mute else 0.01)
+    assert bool(call.grant) == is_granted
+    assert is_granted or (isinstance(call.error, stile.NotGranted) and call.error.unserved)
+
+
+def test_a_try_does_not_wait_for_the_key() -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    server.on["A"], server.most_conns = None, 2
+    for _ in range(2):
+        world.acquire("k")
+        world.run(0.01)
+    server.conns[-1].fail("closed by the server", world.now)
+    server.most_conns = 1
+    world.run(0.01)
+    call = world.acquire("k", 0)
+    world.ends(call, 0.21)
+    assert isinstance(call.error, stile.NotGranted)
+    assert not call.error.unserved
+
+
+def test_a_try_that_is_given_up_leaves_no_grant() -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    server.on["A"] = after(0.6, GRANT)
+    call = world.acquire("k", 0)
+    world.run(0.3)
+    assert not call.done
+    call.give_up(stile.NotGranted, "cancelled", world.now)
+    world.run(1)
+    assert [line[0] for line in server.received] == ["A", "C"]
+
+
+def test_only_the_callers_try_of_several_keys_waits_for_slow_answers() -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    server.on["A"] = after(0.6, GRANT)
+    call = begin(world, AcquireAll(world.machine, [b"a", b"b"], -1, 30_000, 1, b"", lambda: None))
+    world.ends(call, 0.61)
+    assert len(call.grants) == 2
+
+    def grant_late(server: Server, fields: list[str]) -> str | None:
+        """The second key's turn comes when the wait is over."""
+        if fields[2] != "-1":
+            conn = server.asking
+            world.later(1, lambda: world.sends(server, conn, "A c 7 30"))
+        return f"T {fields[1]}" if fields[2] == "-1" and world.now < began + 0.5 else None
+
+    server.on["A"], began = grant_late, world.now
+    call = begin(world, AcquireAll(world.machine, [b"c", b"d"], 1000, 30_000, 1, b"", lambda: None))
+    assert world.ends(call, 1.25) > 1.2
+    assert isinstance(call.error, stile.NotGranted)

@@ -174,8 +174,8 @@ def test_the_time_that_once_has_waited_for_an_answer_counts_towards_retry_for() 
     assert isinstance(call.error, stile.NoActive)
 
 
-@pytest.mark.parametrize("wait", [0, 0.05])
-def test_other_acquires_keep_their_200_ms(wait: float) -> None:
+@pytest.mark.parametrize("wait", [0.001, 0.05])
+def test_other_acquires_with_a_wait_keep_their_200_ms(wait: float) -> None:
     world = far()
     call = world.acquire(wait=wait)
     world.ends(call, wait + 0.21)

@@ -103,7 +103,7 @@ for (const cancelArrives of [true, false]) {
 			return undefined;
 		});
 		const releases = world.machine.fastReleases.of("a") ?? [];
-		const { call } = world.acquire("a", { wait: -1 });
+		const { call } = world.acquire("a", { wait: 1 });
 		world.run(210);
 		const failure = { error: call.error, conn: call.askedOn, cancel: call.cancel, releases };
 		const ending = retryAfterReleases(failure, undefined, () => Promise.resolve(isHeld ? "busy" : "granted"));
@@ -294,7 +294,7 @@ test("an unserved try does not wait for a release that is only held up", async (
 	world.run(1000);
 	const releases = world.machine.fastReleases.of("a") ?? [];
 	const { call } = world.acquire("a", { wait: -1 });
-	world.run(500);
+	world.run(2000);
 	const ending = retryAfterReleases({ error: call.error, conn: call.askedOn, releases }, undefined, assert.fail);
 	await assert.rejects(ending, { unserved: true });
 	assert.deepEqual([releases, release.done], [[release], false]);

@@ -981,7 +981,7 @@ test("an acquire without room does not call a free key taken", () => {
 	}
 	const free = world.acquire("free", { wait: -1 });
 	const taken = world.acquire("key0", { wait: -1 });
-	world.run(300);
+	world.run(2000);
 	assert.ok(free.error instanceof errors.NotGrantedError && free.error.unserved);
 	assert.ok(taken.error instanceof errors.NotGrantedError && !taken.error.unserved);
 });

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NotGrantedError } from "../src/index.js";
-import { but, World } from "./world.js";
+import { Tries } from "../src/machine/several.js";
+import { but, type Server, World } from "./world.js";
 
 test("an answer of the active node decides", () => {
 	for (const [wait, answer, isBusy] of [
@@ -18,5 +19,89 @@ test("an answer of the active node decides", () => {
 		assert.ok(caller.error instanceof NotGrantedError);
 		assert.equal(caller.error.unserved, !isBusy);
 		assert.equal(world.seen("A").length, 2);
+	}
+});
+
+type Answer = readonly [afterMs: number, line: string] | undefined;
+
+let tokens = 0;
+const GRANT = "A KEY TOKEN 30";
+const REFUSAL = "E A KEY no-active";
+
+/** Has the server answer each acquire so, or never. */
+function answers(server: Server, answer: Answer): void {
+	server.script = but("A", () => undefined);
+	server.read = (line, conn) => {
+		const [op, key = ""] = line.split(" ");
+		if (op === "A" && answer) {
+			const text = answer[1].replace("KEY", key).replace("TOKEN", String(++tokens));
+			server.world.later(() => server.say(text, conn), answer[0]);
+		}
+	};
+}
+
+test("a try waits for a slow answer", () => {
+	const cases: Record<string, { first?: Answer; second?: Answer; isMute?: boolean; isGranted?: boolean; ms: number }> = {
+		"a slow grant": { first: [600, GRANT], isGranted: true, ms: 600 },
+		"a slow redirect": { first: [300, "M A k 10.0.0.2:5625"], second: [300, GRANT], isGranted: true, ms: 600 },
+		"only pings are answered": { ms: 2000 },
+		"nodes that hang": { isMute: true, ms: 1200 },
+		"no active node": { first: [0, REFUSAL], second: [0, REFUSAL], ms: 200 },
+		"slow refusals": { first: [120, REFUSAL], second: [120, REFUSAL], ms: 400 },
+	};
+	for (const [name, { first, second, isMute = false, isGranted = false, ms }] of Object.entries(cases)) {
+		const world = new World(2, { retryForMs: 60_000 });
+		answers(world.server(1), first);
+		answers(world.server(2), second);
+		for (const server of isMute ? world.servers : []) {
+			server.script = () => undefined;
+		}
+		const began = world.now;
+		const caller = world.acquire("k", { wait: -1 });
+		world.run(3000);
+		const { endedAt, grant, error } = caller;
+		// The connection falls silent at one of the try's looks, or just after it.
+		const late = endedAt - began - ms;
+		assert.ok(late >= 0 && late <= (isMute ? 200 : 10), `${name}: ${late} ms late`);
+		assert.ok(isGranted ? grant : error instanceof NotGrantedError && error.unserved, `${name}: ${error}`);
+	}
+});
+
+test("a try does not wait for the key", () => {
+	const world = new World(1);
+	answers(world.server(1), undefined);
+	for (const wait of [0, 60_000]) {
+		world.acquire("k", { wait }); // one on each connection
+		world.run(10);
+	}
+	const caller = world.acquire("k", { wait: -1 });
+	world.run(200);
+	assert.ok(caller.error instanceof NotGrantedError && !caller.error.unserved, String(caller.error));
+});
+
+test("a try that is given up leaves no grant", () => {
+	const world = new World(1);
+	answers(world.server(1), [600, GRANT]);
+	const { call } = world.acquire("k", { wait: -1 });
+	world.run(300);
+	assert.ok(!call.done);
+	world.act(() => call.giveUp(new NotGrantedError("cancelled", true, true), world.now));
+	world.run(1000);
+	assert.deepEqual(world.seen("AC"), ["1: A k -1 30 nonce-1", "1: C k nonce-1"]);
+});
+
+test("only the caller's try of several keys waits for slow answers", () => {
+	for (const isBrief of [false, true]) {
+		const world = new World(1);
+		answers(world.server(1), [600, GRANT]);
+		const tries = new Tries(world.machine, ["a", "b"], { leaseMs: 30_000, share: 1, value: "" }, isBrief);
+		let took = 0;
+		const began = world.now;
+		const onDecided = () => {
+			took ||= world.now - began;
+		};
+		world.act(() => tries.start(onDecided, world.now));
+		world.run(1000);
+		assert.equal(took, isBrief ? 200 : 602);
 	}
 });

@@ -188,10 +188,10 @@ test("a call with a wait is busy behind a longer wait of its own client", () => 
 	assert.ok(isBusy(caller), String(caller.error));
 });
 
-test("other calls keep their 200 ms", () => {
+test("other calls with a wait keep their 200 ms", () => {
 	const world = new World(1);
 	world.way = 150;
-	const callers = [world.acquire("door", { wait: -1 }), world.acquire("gate", { wait: 50 })];
+	const callers = [world.acquire("door", { wait: 1 }), world.acquire("gate", { wait: 50 })];
 	world.run(250);
 	assert.ok(callers.every(isUnserved));
 });

@@ -100,7 +100,7 @@ func (s *scenario) pick(who string) ([]*scripted.Server, error) {
 // servers and requests.
 func step(sc *godog.ScenarioContext, expression string, f any) {
 	expression = strings.ReplaceAll(expression, "SRV", `(server \d|servers \d(?:, \d)*(?: and \d)?|each server|that server)`)
-	expression = strings.ReplaceAll(expression, "WHEN", `(,? at once|,? (?:within )?[\d.]+ s(?: later)?|)`)
+	expression = strings.ReplaceAll(expression, "WHEN", `(,? at once|,? (?:within |[\d.]+ to )?[\d.]+ s(?: later)?|)`)
 	sc.Step(suite.Expression("^"+expression+"$"), f)
 }
 
@@ -130,6 +130,9 @@ func moment(text string) when {
 		return when{" at once", -suite.Way, suite.AtOnce}
 	case strings.HasPrefix(text, "within "):
 		return when{" " + text, -suite.Way, number(text[7:]) + suite.Late}
+	case strings.Contains(text, " to "):
+		least, most, _ := strings.Cut(text, " to ")
+		return when{" " + text, number(least) - suite.Way, number(most) + suite.Late}
 	default:
 		d := number(text)
 		return when{fmt.Sprintf(" %s", text), d - suite.Way, d + suite.Late}

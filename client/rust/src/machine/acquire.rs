@@ -36,6 +36,8 @@ use crate::error::{Error, ErrorKind};
 const ANSWER_GRACE: Duration = Duration::from_millis(200);
 /// The least time after the limit for a call that waits for its answer (SPEC.md 13.7).
 const SLOW_ANSWER_GRACE: Duration = Duration::from_secs(1);
+/// How long after its start a try waits for a slow answer (SPEC.md 13.7).
+const TRY_FOR: Duration = Duration::from_secs(2);
 /// A server that is not active holds a request for less than this (SPEC.md 12.3).
 const MAX_HELD: Duration = Duration::from_secs(3);
 const MAX_RESTARTS: u32 = 10;
@@ -58,6 +60,8 @@ pub(crate) struct Options {
     pub awaits_answer: bool,
     /// The try also waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7).
     pub awaits_node: bool,
+    /// A wait of zero has only its 200 ms, because it is not the caller's try (SPEC.md 13.7).
+    pub is_brief: bool,
     /// The hook hears of the call and its lock.
     pub observed: bool,
     /// The lock is the claim of a resumed lock, so the user hears nothing of it.
@@ -467,6 +471,10 @@ impl Acquire {
         if self.options.awaits_answer {
             return self.await_answer_or_time_out(m);
         }
+        if self.try_goes_on(m) {
+            self.grace_from = m.now.min(self.began + TRY_FOR - ANSWER_GRACE);
+            return;
+        }
         let State::Asking(position) = self.state else {
             return self.time_out(self.is_passing && !self.declined, None, None, m);
         };
@@ -477,6 +485,22 @@ impl Acquire {
         });
         self.note(position.conn, "no answer in time".into(), m);
         self.time_out(is_held_back, Some(position), None, m);
+    }
+
+    /// Whether the call is a try that waits for a slow answer after its 200 ms (SPEC.md 13.7).
+    fn try_goes_on(&self, m: &Machine) -> bool {
+        let is_try = self.callers_deadline() == self.began && !self.options.is_brief;
+        if !is_try || m.now >= self.began + TRY_FOR {
+            return false;
+        }
+        let Some(position) = self.pending() else { return false };
+        let Some(conn) = m.pool.usable(position.conn) else { return false };
+        let is_retry = self.rounds > 0 || self.answer_lost;
+        let is_late = conn.requests(&self.key).any(|request| {
+            request.position == position && request.sent >= self.began + ANSWER_GRACE
+        });
+        let is_late_retry = is_retry && is_late;
+        !is_late_retry && !self.is_behind_own_wait(m)
     }
 
     fn await_answer_or_time_out(&mut self, m: &mut Machine) {

@@ -35,7 +35,7 @@ async fn silent_server_is_bypassed() {
 async fn silence_is_not_mistaken_for_another_holder() {
     let (cluster, client) = Cluster::start().await;
     cluster.pause(1, ms(1000));
-    let error = takes(200, client.acquire("door").if_free()).await.unwrap_err();
+    let error = takes(250, client.acquire("door").wait(ms(50)).if_free()).await.unwrap_err();
     assert_eq!((error.kind(), error.may_have_happened()), (ErrorKind::Unanswered, true));
     cluster.assert_clean(&client).await;
 }

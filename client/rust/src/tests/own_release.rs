@@ -82,7 +82,7 @@ async fn abandoned_grant_does_not_refuse_the_second_try() {
         cluster.state().latency = HOUR;
         cluster.state().declined_cancels = declined_cancels;
         drop(lock);
-        let call = tokio::spawn(client.acquire("door").wait(ms(0)).into_future());
+        let call = tokio::spawn(client.acquire("door").wait(ms(1)).into_future());
         sleep(ms(250)).await;
         cluster.state().latency = ms(1);
         cluster.hand_off(2);

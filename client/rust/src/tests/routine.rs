@@ -1,9 +1,10 @@
 //! Calls during routine events (SPEC.md 13.7). Each client has the same tests.
 
-use tokio::time::sleep;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::Cluster;
-use super::{kind, ms};
+use super::{HOUR, kind, ms, takes};
 use crate::ErrorKind;
 
 #[tokio::test(start_paused = true)]
@@ -20,4 +21,68 @@ async fn answer_of_the_active_node_decides() {
         cluster.state().holding = holding;
         assert_eq!(kind(client.acquire("k").wait(ms(wait)).await), expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn try_waits_for_a_slow_answer() {
+    for (name, latency, active, ignored, is_granted, millis) in [
+        ("a slow grant", 600, Some(1), "", true, 600),
+        ("a slow redirect", 300, Some(2), "", true, 600),
+        ("only pings are answered", 1, Some(1), "A", false, 2000),
+        ("nodes that hang", 1, Some(1), "AP", false, 1200),
+        ("no active node", 1, None, "", false, 200),
+        ("slow refusals", 80, None, "", false, 400),
+    ] {
+        let (cluster, client) = Cluster::start().await;
+        sleep(ms(10)).await;
+        cluster.state().latency = ms(latency);
+        cluster.state().active = active;
+        cluster.state().ignored = ignored;
+        let began = Instant::now();
+        let result = timeout(HOUR, client.acquire("k").if_free()).await.unwrap();
+        // The connection falls silent at one of the try's looks, or just after it.
+        let latest = millis + if ignored == "AP" { 210 } else { 10 };
+        let took = began.elapsed();
+        assert!((ms(millis)..=ms(latest)).contains(&took), "{name}: {took:?}");
+        let expected = if is_granted { Ok(true) } else { Err(ErrorKind::Unanswered) };
+        assert_eq!(result.map(|lock| lock.is_some()).map_err(|e| e.kind()), expected, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn try_does_not_wait_for_the_key() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().max_conns = Some(1);
+    let _held = client.acquire("k").await.unwrap();
+    let _waiters: JoinSet<_> = (0..4).map(|_| client.acquire("k").into_future()).collect();
+    sleep(ms(100)).await;
+    assert!(takes(200, client.acquire("k").if_free()).await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn try_that_is_given_up_leaves_no_grant() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().latency = ms(600);
+    assert!(timeout(ms(300), client.acquire("k").if_free()).await.is_err());
+    sleep(ms(1000)).await;
+    assert_eq!(cluster.holder("k"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_callers_try_of_several_keys_waits_for_slow_answers() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().latency = ms(600);
+    assert!(takes(600, client.acquire_all(["a", "b"]).if_free()).await.unwrap().is_some());
+
+    // The second key's turn comes when the wait is over.
+    cluster.state().latency = ms(50);
+    let held = client.acquire("c").await.unwrap();
+    let hand_over = async {
+        sleep(ms(980)).await;
+        drop(held);
+        sleep(ms(10)).await;
+        cluster.state().ignored = "A";
+    };
+    let all = takes(1230, client.acquire_all(["c", "d"]).wait(ms(1000)));
+    assert_eq!(kind(tokio::join!(all, hand_over).0), ErrorKind::Unanswered);
 }

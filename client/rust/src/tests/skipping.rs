@@ -191,9 +191,8 @@ async fn calls_with_a_wait_give_up_on_a_node_that_answers_only_pings() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_calls_keep_their_200_ms() {
+async fn other_calls_with_a_wait_keep_their_200_ms() {
     let (_cluster, client, _) = Skipper::IfFree.start_far().await;
-    assert_eq!(kind(takes(200, client.acquire("door").if_free()).await), ErrorKind::Unanswered);
     let waiting = client.acquire("gate").wait(ms(50));
     assert_eq!(kind(takes(250, waiting).await), ErrorKind::Unanswered);
 }

@@ -14,6 +14,7 @@ import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
 const MAX_RESTARTS = 10;
+const TRY_FOR = 2000; // how long after its start a try waits for a slow answer (SPEC.md 13.7)
 const SLOW_ANSWER_GRACE = 1000; // the least time after the wait for a call that waits for its answer (SPEC.md 13.7)
 
 /** What an acquire needs of the machine. */
@@ -58,6 +59,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	awaitsAnswer = false;
 	/** Set for a try that also waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
 	awaitsNode = false;
+	/** Set for a try that has only its 200 ms, because it is not the caller's try (SPEC.md 13.7). */
+	isBrief = false;
 	/** Set if the key is the client's own: a claim, or the probe of once. */
 	isInternal = false;
 	/** The connection that has answered the call, or else the one that was asked last. */
@@ -596,6 +599,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.setLimit(now + ANSWER_GRACE);
 			return;
 		}
+		if (this.request && this.tryGoesOn(this.request, now)) {
+			this.setLimit(Math.min(now + ANSWER_GRACE, this.began + TRY_FOR));
+			return;
+		}
 		const extended = this.machine.unblockedAt + ANSWER_GRACE;
 		if (now < extended && (this.request || this.triesOnce) && !this.isExtended) {
 			// The request may have left only when the event loop came back. Only once, so that the call ends.
@@ -613,6 +620,17 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			return;
 		}
 		this.timeOut(!this.request && !this.order.before(this).some(isQueued), now);
+	}
+
+	/** Whether the call is a try that waits for a slow answer after its 200 ms (SPEC.md 13.7). */
+	private tryGoesOn(request: Request, now: number): boolean {
+		const isTry = this.triesOnce && !this.isBrief && !this.awaitsAnswer;
+		if (!isTry || now >= this.began + TRY_FOR) {
+			return false;
+		}
+		const isRetry = this.rounds > 0 || this.answerLost;
+		const isLateRetry = isRetry && request.sent >= this.began + ANSWER_GRACE;
+		return request.conn.isUsable && !isLateRetry && !this.isHeldBack(request, now);
 	}
 
 	/** Whether no older request for the key explains the missing answer. */

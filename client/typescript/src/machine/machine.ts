@@ -112,7 +112,7 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 	private readonly past = new PastTokens();
 	private nonces = 0;
 	private readonly longWaits: LongWaits;
-	// An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
+	// An acquire that tries once has 200 ms to find a node. On a new client they start with the first connection.
 	private ready = false;
 	private readonly early: Acquire[] = [];
 	private readonly getReady = new Timer(this.timers, (now) => this.onReady(now));

@@ -35,7 +35,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	protected declined = false; // since `unservedSince` a server has answered that it is not active
 	protected answerLost = false;
 	private hasWaited = false; // a server has kept one of its requests for more than PAUSE_MAX
-	private rounds = 0;
+	protected rounds = 0;
 	private roundDials = 0; // Machine.dialsEnded at the start of the round
 	private again: Timer | undefined;
 	protected unservedSince = 0; // the start of the call, or when it last left a server's queue

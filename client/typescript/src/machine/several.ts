@@ -15,11 +15,12 @@ export class Tries {
 	private onDecided: (() => void) | undefined;
 	private endReservation: ((now: number) => void) | undefined;
 
-	/** The keys are ascending. */
+	/** The keys are ascending. With isBrief, the caller has a wait, which slow tries must not exceed. */
 	constructor(
 		private readonly machine: Machine,
 		keys: readonly string[],
 		{ leaseMs, share, value }: Terms,
+		isBrief = false,
 	) {
 		const notify = () => {
 			while (this.tries[this.granted]?.grant) {
@@ -30,6 +31,9 @@ export class Tries {
 			}
 		};
 		this.tries = keys.map((key) => new Acquire(machine, key, NO_QUEUE, leaseMs, notify, share, value));
+		for (const call of this.tries) {
+			call.isBrief = isBrief;
+		}
 	}
 
 	/** The place of the call among the client's calls for the first key. */

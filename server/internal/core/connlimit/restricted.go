@@ -20,7 +20,7 @@ const (
 	AfterChange = 15 * time.Second
 	// A client with waiting calls asks on each new connection at once, but repeats its renewals only every 200 ms.
 	afterAcquire = 250 * time.Millisecond
-	afterTry     = 100 * time.Millisecond // a try must learn of the limit within its 200 ms (SPEC.md 13.6)
+	afterTry     = 100 * time.Millisecond // a try has only 200 ms to find a node that serves (SPEC.md 13.7)
 )
 
 // lookEvery is how often the limits are checked again for a request that awaits a place.

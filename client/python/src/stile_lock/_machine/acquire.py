@@ -22,6 +22,7 @@ from .timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
 SLOW_ANSWER_GRACE = 1.0  # the least such time for a call that waits for its answer (SPEC.md 13.7)
+TRY_FOR = 2.0  # how long after its start a try waits for a slow answer (SPEC.md 13.7)
 SAME_LIMIT = 0.05  # an answer may be held back for so long
 QUICK_BARRIER = 0.1  # it is not taken off the wait in the first request
 MAX_RESTARTS = 10
@@ -96,6 +97,7 @@ class Acquire(Routed):
     may_wait_for_node = True  # False if its caller repeats it while no node serves
     _waits_for_node = False  # a call that waits for its answer does that too, if its caller has given no wait
     is_internal = False
+    is_brief = False  # if it does not queue, it has only its 200 ms, because it is not the caller's try
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the unawaited releases of its key that were under way at its start
     _second_try: SecondTry | None = None
@@ -570,11 +572,21 @@ class Acquire(Routed):
             self._await_node(refused, now)
         elif self.until_served and (request or self._asked):
             self._await_answer(request or self._asked[-1], refused, now)
+        elif request and self._try_goes_on(request, now):
+            self._limit = self.machine.timers.at(min(now + ANSWER_GRACE, self._began + TRY_FOR), self._on_limit)
         else:
             unserved = not self._unconfirmed and (refused or not self._behind())
             if request and unserved and not refused:
                 self._note(request.conn, "no answer in time")
             self._time_out(request, now, unserved)
+
+    def _try_goes_on(self, request: Request, now: float) -> bool:
+        """Whether the call is a try that waits for a slow answer after its 200 ms (SPEC.md 13.7)."""
+        if not self.tries_once or self.is_brief or now >= self._began + TRY_FOR:
+            return False
+        is_retry = self._rounds > 0 or self._lost
+        is_late_retry = is_retry and request.sent >= self._began + ANSWER_GRACE
+        return request.conn.usable and not is_late_retry and not self._waits_for_key(now)
 
     def _await_node(self, refused: bool, now: float) -> None:
         """Goes on, also without a pending request, unless the call would wait for the key (SPEC.md 13.7)."""
@@ -674,6 +686,7 @@ class Acquire(Routed):
             self._value,
         )
         call.max_hold = self.max_hold
+        call.is_brief = True
         call.until_served = self.until_served
         call.may_wait_for_node = self._waits_for_node
         self.machine.begin(call, now)

@@ -78,7 +78,7 @@ class Machine(Effects):
         self._long_waits = LongWaits(self)
         self.shortened = ShortenedLeases()
 
-        # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
+        # An acquire that tries once has 200 ms to find a node. On a new client they start with the first connection.
         self._ready = False
         self._early: list[Callable[[float], None]] = []
         self.timers.at(now + connect_timeout, self.get_ready)

@@ -100,7 +100,10 @@ class AcquireAll(Script):
             self.key = key
             if wait_ms > 0:
                 wait_ms = max(wire.milliseconds(deadline - self._now), 0) or wire.NO_QUEUE
-            yield from self._hold(self._acquire(Acquire, key, wait_ms, self._lost))
+            call = self._acquire(Acquire, key, wait_ms, self._lost)
+            if wait_ms != self._wait_ms:
+                call.is_brief = True
+            yield from self._hold(call)
         self._check(self._now)
 
     def _acquire(self, kind: type[A], key: bytes, wait_ms: int, on_lost: Callable[[], None] | None) -> A:

@@ -165,7 +165,9 @@ impl Acquire {
             return self.fail(self.unserved(ErrorKind::Unanswered, problem, m), m);
         }
         self.second_try.callers_wait = self.options.wait.replace(Duration::ZERO);
+        self.options.is_brief = true;
         self.deadline = m.now;
+        self.grace_from = m.now;
         self.unserved_since = m.now;
         self.declined = false;
         self.rounds = 0;

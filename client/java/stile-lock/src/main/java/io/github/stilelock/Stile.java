@@ -338,9 +338,10 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Returns the lock if it is free, or an empty result if it is taken.
+   * Returns the lock if it is free, or an empty result if it is taken. It waits up to 2 seconds for
+   * a slow answer, but does not retry through an outage.
    *
-   * @throws NotGrantedException if no active server answers within 200 ms
+   * @throws NotGrantedException if no active server answers, as during a failover
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
   public Optional<StileLock> tryAcquire(String key) {

@@ -21,6 +21,9 @@ public final class Acquire extends Seeker<Grant> {
   /** How long after its limit a call that skips work waits for any answer: SPEC.md 13.7. */
   private static final long SLOW_ANSWER_GRACE = 1000 * MILLISECOND;
 
+  /** How long after its start a try waits for a slow answer: SPEC.md 13.7. */
+  private static final long TRY_FOR = 2000 * MILLISECOND;
+
   private final Timers.Timer limit;
 
   /** Whether the call skips work and has no wait, so that it waits for a node: SPEC.md 13.7. */
@@ -31,6 +34,9 @@ public final class Acquire extends Seeker<Grant> {
 
   /** Whether the key is the client's own: a claim, or the probe of once. */
   public boolean isInternal;
+
+  /** Whether the call has only its 200 ms, because it is no longer the caller's try. */
+  private boolean isBrief;
 
   private long began;
   private Terms terms;
@@ -518,6 +524,10 @@ public final class Acquire extends Seeker<Grant> {
       limit.set(deadline + ANSWER_GRACE);
       return;
     }
+    if (pending != null && tryGoesOn(pending, now)) {
+      limit.set(Math.min(now + ANSWER_GRACE, began + TRY_FOR));
+      return;
+    }
     boolean awaitsAnswer = awaitsAnswer(now);
     if (awaitsAnswer && now < givesUpAt()) {
       limit.set(Math.min(now + ANSWER_GRACE, givesUpAt()));
@@ -529,6 +539,17 @@ public final class Acquire extends Seeker<Grant> {
       route.unanswered(pending, "no answer in time", now);
     }
     timeOut(unserved, null, now);
+  }
+
+  /** Whether the call is a try that waits for a slow answer after its 200 ms: SPEC.md 13.7. */
+  private boolean tryGoesOn(Pending request, long now) {
+    boolean isTry = terms.waitMillis() == Wire.NO_QUEUE && !isBrief && !terms.skipsWork();
+    if (!isTry || now >= began + TRY_FOR) {
+      return false;
+    }
+    boolean isRetry = !route.isInFirstRound() || answerLost;
+    boolean isLateRetry = isRetry && request.sentAt >= began + ANSWER_GRACE;
+    return request.connection.isUsable() && !isLateRetry && !isBehindWaitingAcquire(now);
   }
 
   /** Whether the call skips work, and an answer may still come that need not wait for the key. */
@@ -646,6 +667,7 @@ public final class Acquire extends Seeker<Grant> {
     nonce = new Nonce();
     tried = null;
     terms = terms.withWait(Wire.NO_QUEUE);
+    isBrief = true;
     route.start(now);
     startWait(now);
     proceed(now);

@@ -320,6 +320,10 @@ final class Route {
     return startedAt + retryFor + MAX_HOLD;
   }
 
+  boolean isInFirstRound() {
+    return rounds == 0;
+  }
+
   /** Whether a timeout may come from a server that only held the request. */
   boolean mayHaveBeenHeld(Pending request, long now) {
     return declined && now <= request.sentAt + MAX_HOLD;

@@ -109,7 +109,7 @@ class AcquireAfterFastReleaseTest {
       server.on("A", (from, line) -> world.later(250, () -> table.receive(from, line)));
     }
     endBlock(grant);
-    Acquire acquire = world.start(terms("door", Wire.NO_QUEUE));
+    Acquire acquire = world.start(terms("door", 1));
     world.run(100);
     // A second try at 200 ms would be read just after the first.
     for (World.Server server : List.of(first, second)) {

@@ -217,7 +217,7 @@ class MachineTest {
     Acquire taken = acquire("door", Wire.NO_QUEUE);
     world.run(10);
     Acquire unanswered = acquire("door", Wire.NO_QUEUE);
-    world.run(200);
+    world.run(2000);
     assertThat(isUnserved(taken)).isFalse();
     assertThat(isUnserved(unanswered)).isTrue();
   }

@@ -3,6 +3,8 @@ package io.github.stilelock.internal.machine;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.NotGrantedException;
+import java.util.List;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
@@ -29,5 +31,91 @@ class RoutineTest {
     world.run(10);
     assertTimedOut(call, !busy);
     assertThat(cutOff.received("A")).hasSize(1);
+  }
+
+  /** Has the server answer each acquire so much later, or never if the answer is null. */
+  private static void answerAfter(World world, int server, long millis, String answer) {
+    world
+        .servers
+        .get(server)
+        .on(
+            "A",
+            (connection, line) -> {
+              if (answer != null) {
+                String text = answer.replace("KEY", line.split(" ")[1]);
+                String unique = text.replace("TOKEN", Long.toString(++world.tokens));
+                world.later(millis, () -> world.say(connection, unique));
+              }
+            });
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @CsvSource({
+    "a slow grant, 600, A k TOKEN 30, , false, true, 600",
+    "a slow redirect, 300, M A k 10.0.0.2:5625, A k TOKEN 30, false, true, 600",
+    "only pings are answered, 0, , , false, false, 2000",
+    "nodes that hang, 0, , , true, false, 1200",
+    "no active node, 0, E A k no-active, E A k no-active, false, false, 200",
+    "slow refusals, 120, E A k no-active, E A k no-active, false, false, 400"
+  })
+  void aTryWaitsForASlowAnswer(
+      String name,
+      long delay,
+      String first,
+      String second,
+      boolean mute,
+      boolean granted,
+      long takes) {
+    var world = new World(2);
+    answerAfter(world, 0, delay, first);
+    answerAfter(world, 1, delay, second);
+    world.servers.forEach(server -> server.ignore(mute ? "P" : ""));
+    Acquire call = world.start(terms(Wire.NO_QUEUE));
+    world.run(takes - 1);
+    assertThat(call.result()).as(name).isNotDone();
+    // The connection falls silent at one of the try's looks, or just after it.
+    world.run(mute ? 201 : 10);
+    if (granted) {
+      assertThat(call.result()).isCompleted();
+    } else {
+      assertTimedOut(call, true);
+    }
+  }
+
+  @Test
+  void aTryDoesNotWaitForTheKey() {
+    var world = new World(1);
+    World.Server server = world.servers.get(0);
+    server.ignore("A");
+    server.down = true; // So the try gets no connection of its own.
+    server.connections.get(1).fail("connection reset", world.now);
+    world.start(terms(Wire.NO_LIMIT));
+    world.run(10);
+    Acquire call = world.start(terms(Wire.NO_QUEUE));
+    world.run(201);
+    assertTimedOut(call, false);
+  }
+
+  @Test
+  void aTryThatIsGivenUpLeavesNoGrant() {
+    var world = new World(1);
+    answerAfter(world, 0, 600, "A k TOKEN 30");
+    Acquire call = world.start(terms(Wire.NO_QUEUE));
+    world.run(300);
+    assertThat(call.result()).isNotDone();
+    call.abandon(world.now);
+    world.run(1000);
+    assertThat(world.servers.get(0).received("C")).hasSize(1);
+  }
+
+  @Test
+  void aTryOfSeveralKeysWaitsForSlowAnswers() {
+    var world = new World(1);
+    answerAfter(world, 0, 600, "A KEY TOKEN 30");
+    var other = new Terms("l", Wire.NO_QUEUE, 30_000, 1, false, false);
+    var several = new Several(world.machine, List.of(terms(Wire.NO_QUEUE), other));
+    several.start(world.now);
+    world.run(610);
+    assertThat(several.result().getNow(List.of())).hasSize(2).allMatch(Acquire::isGranted);
   }
 }

@@ -154,7 +154,7 @@ class SlowAnswerTest implements Once.Host {
   }
 
   @ParameterizedTest
-  @CsvSource({"0, 200", "50, 250"})
+  @CsvSource({"1, 201", "50, 250"})
   void ordinaryAcquireKeepsItsLimit(long waitMillis, long endMillis) {
     long start = world.now;
     assertThat(outcomeOf(world.start(terms(waitMillis, 1)))).isEqualTo(Outcome.ERROR);
