@@ -20,7 +20,7 @@ func TestAcquireMovesOnAndFailsAfterAll(t *testing.T) {
 		for i := range 3 {
 			servers = append(servers, w.server(fmt.Sprintf("n%d:5625", i), resetting))
 		}
-		c := w.client("n0:5625,n1:5625,n2:5625")
+		c := w.client("n0:5625,n1:5625,n2:5625", RetryFor(0))
 		time.Sleep(time.Second)
 		l, err := c.Acquire(bg, "k", Wait(10*time.Second))
 		if l != nil {

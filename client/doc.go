@@ -20,7 +20,8 @@
 // as the program. It keeps one connection to each address in the background
 // (two, if there is one address), takes turns among those that are live, moves
 // what waits on a lost connection to the next, and follows redirects. While any
-// server answers, an acquire rides out a failover by itself: see [RetryFor].
+// server answers, an acquire rides out a failover by itself, and one that queues
+// also rides out a restart: see [RetryFor].
 // Up to 100,000 calls may wait at once; the client opens further connections while
 // it needs them. It copies the strings that it keeps, so a key may come from a buffer that
 // a web framework reuses after the call.

@@ -35,7 +35,7 @@ func TestWaiterEndsIfLossesDoNot(t *testing.T) {
 	}{
 		"drops at once": {func(s *server) { s.script(resetting) }, 9700, 10000},
 		"drops slowly":  {func(s *server) { s.script(slowly) }, 9700, 10600},
-		"refuses":       {(*server).refuse, 0, 100},
+		"refuses":       {(*server).refuse, 9700, 10000},
 	} {
 		virtual(t, func(w *world) {
 			s := w.server("n0:5625", silent)

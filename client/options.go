@@ -137,9 +137,10 @@ func Logger(log *slog.Logger) Option {
 
 // RetryFor is how long an acquire goes on, within its own limit on waiting,
 // while no server serves it. The default is 10 seconds while any server
-// answers, which rides out a failover, and no time at all once every address was
-// dialled in vain. With this option it is d in both cases: a few seconds ride
-// out the restart of a server that is alone, and 0 reports at once.
+// answers, which rides out a failover. If none can be reached, a call that queues goes on until
+// 10 seconds after the client has lost its last connection, which rides out a restart, and any other
+// call fails at once. With this option it is d in all cases: a minute rides
+// out a reboot, and 0 reports at once.
 //
 // An acquire that stood in the queue for more than 3 seconds has all of d again
 // when it loses its place. Where all servers refuse the secret it ends at

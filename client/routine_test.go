@@ -121,3 +121,79 @@ func TestOnlyTheCallersTryOfSeveralKeysWaitsForSlowAnswers(t *testing.T) {
 		w.wantMs("the wait", 1800)
 	})
 }
+
+func TestCallsThatQueueRideOutARestart(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:1", silent)
+		c := w.client("n0:1")
+		ended := make(chan error)
+		acquire := func(opts []AcquireOption, keys ...string) {
+			_, err := c.AcquireAll(bg, keys, opts...)
+			ended <- err
+		}
+		go acquire(nil, "queued")
+		go acquire([]AcquireOption{Wait(30 * time.Second)}, "a", "b")
+		time.Sleep(time.Minute / 4)
+		for range 3 { // each loss has its own 10 s
+			s.stop()
+			time.Sleep(time.Second)
+			s.listen()
+			time.Sleep(3500 * time.Millisecond)
+		}
+		s.stop()
+		time.Sleep(100 * time.Millisecond)
+		go acquire([]AcquireOption{Wait(30 * time.Second), Share(2)}, "new")
+		time.Sleep(500 * time.Millisecond)
+		s.script(obliging)
+		s.listen()
+		for range 3 {
+			check(t, <-ended)
+		}
+	})
+}
+
+func TestAnOutageEndsEachCallWithNoConnection(t *testing.T) {
+	acquire := func(opts ...AcquireOption) func(*Client) error {
+		return func(c *Client) error { _, err := c.Acquire(bg, "k", opts...); return err }
+	}
+	for name, test := range map[string]struct {
+		call  func(*Client) error
+		opts  []Option
+		since time.Duration
+		ms    int64
+	}{
+		"no limit":       {call: acquire(), since: 4 * time.Second, ms: 5990},
+		"a wait":         {call: acquire(Wait(2 * time.Second)), ms: 2000},
+		"later":          {call: acquire(), since: 11 * time.Second},
+		"no retries":     {call: acquire(), opts: []Option{RetryFor(0)}},
+		"longer retries": {call: acquire(), opts: []Option{RetryFor(20 * time.Second)}, ms: 19_750},
+		"a try":          {call: acquire(Wait(-1))},
+		"RunIfFree":      {call: func(c *Client) error { _, err := c.RunIfFree(bg, "k", noWork); return err }},
+		"Holder":         {call: func(c *Client) error { _, err := c.Holder(bg, "k"); return err }},
+	} {
+		virtual(t, func(w *world) {
+			s := w.server("n0:1", obliging, values)
+			c := w.client("n0:1", test.opts...)
+			synctest.Wait()
+			s.stop()
+			time.Sleep(test.since + time.Millisecond)
+			began := w.ms()
+			err := test.call(c)
+			late := w.ms() - began - test.ms
+			if !errors.Is(err, ErrNoConnection) || late < 0 || late > 260 {
+				t.Errorf("%s: %d ms late, the error is %v", name, late, err)
+			}
+		})
+	}
+}
+
+func TestServersThatDropEachConnectionDoNotKeepACallGoing(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:1", resetting)
+		_, err := w.client("n0:1").Acquire(bg, "k")
+		wantErr(t, err, ErrNoConnection, MayHaveHappened)
+		if w.ms() > 10_300 {
+			t.Errorf("it returned after %d ms", w.ms())
+		}
+	})
+}

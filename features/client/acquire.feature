@@ -119,9 +119,9 @@ Feature: A client acquires a lock from the active server
       Given 2 servers
       And each server goes down on each A
       And the client is connected to servers 1 and 2
-      When Ann acquires door
+      When Ann acquires door with a wait of 2 s
       Then Ann's acquire ends with no_connection
-      And one of the servers receives "A door 0 30 *"
+      And one of the servers receives "A door * 30 *"
       When 0.5 s pass
       And server 1 is up again
       Then server 1 receives "C door *" within 1 s
@@ -175,11 +175,11 @@ Feature: A client acquires a lock from the active server
 
     @C-13.7-all-before-an-error @core @must
     Scenario: The error comes after every server has read the acquire and dropped it
-      Each server goes down as soon as it has read an A.
+      Each server goes down as soon as it has read an A. The client may fail then, or retry until the wait is over.
       Given 3 servers
       And each server goes down on each A
       And the client is connected to servers 1, 2 and 3
-      When Ann acquires door
+      When Ann acquires door with a wait of 2 s
       Then Ann's acquire ends with no_connection
       And servers 1, 2 and 3 have received exactly 1 A each
 
@@ -314,12 +314,11 @@ Feature: A client acquires a lock from the active server
       Server 1 accepts the connection and stays silent. The client waits for the dial in
       progress, and starts no second one. No dial in the background, which may have 3 s, is under way.
       Given 2 servers
-      And server 1 is down
+      And servers 1 and 2 are down
       And server 1 accepts connections and says nothing
       And the client is given servers 1 and 2
       When 0.5 s pass
       And server 1 is up again
-      And server 2 goes down
       And 0.1 s pass
       And Ann acquires door
       Then Ann's acquire ends with no_connection, within 1 s

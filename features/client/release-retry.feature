@@ -188,7 +188,7 @@ Feature: A client sends a release every 200 ms until it is answered
       And each server speaks core only
       And each server goes down on each A
       And the client is connected to servers 1 and 2
-      When Ann acquires door
+      When Ann acquires door with a wait of 2 s
       Then Ann's acquire ends with no_connection "maybe"
 
     @C-13.14-not-held @core @must

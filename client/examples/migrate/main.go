@@ -35,7 +35,7 @@ func main() {
 	lease := flag.Duration("lease", 30*time.Second, "how long the others wait for a dead or paused one")
 	flag.Parse()
 	config, err := pgx.ParseConfig(*url)
-	c, failed := client.Dial(context.Background(), *stile, client.RetryFor(5*time.Second))
+	c, failed := client.Dial(context.Background(), *stile)
 	if err = errors.Join(err, failed); err != nil {
 		log.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func main() {
 	flag.Parse()
 	ctx := context.Background()
 	config, err := pgx.ParseConfig(*url)
-	c, failed := client.Dial(ctx, *stile, client.RetryFor(5*time.Second))
+	c, failed := client.Dial(ctx, *stile)
 	if err = errors.Join(err, failed); err != nil {
 		log.Fatal(err)
 	}

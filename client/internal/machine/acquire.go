@@ -189,6 +189,10 @@ func (a *acquire) onLimit() {
 		a.limitAt = a.deadline + answerGrace
 		return
 	}
+	if a.request == nil && a.awaitsRestart() {
+		a.fail(ErrNoConnection) // as if it had not waited for the restart
+		return
+	}
 	if a.tryGoesOn() {
 		a.limitAt = min(now+answerGrace, a.began+tryFor)
 		return

@@ -171,6 +171,9 @@ func (e *endpoint) becameLive() {
 // leaves the pace as it is. So an address that accepts and hangs up is not dialled in a hot loop.
 func (e *endpoint) lost(reason error, wasLive bool) {
 	hadSpoken := e.conn.silence.hasHeard
+	if wasLive && !e.conn.isOverLimit {
+		e.m.pool.lostAt = e.m.now
+	}
 	e.conn = nil
 	e.lastErr = reason
 	if e.isStopped {

@@ -5,7 +5,11 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 )
+
+// restartFor is how long after the loss of its last connection a client expects the servers back (SPEC.md 13.7).
+const restartFor = 10 * time.Second
 
 // pool has the endpoints, and chooses among their connections (SPEC.md 13.1, 13.4 and 13.5).
 type pool struct {
@@ -18,6 +22,7 @@ type pool struct {
 
 	troubles     uint64 // how many connections were lost, fell silent or redirected
 	attempts     uint64 // how many attempts to connect have ended
+	lostAt       Time   // when a live connection last ended, unless it was over the server's limit; 0 if none has
 	lastRedirect redirect
 	redialTimer  timer // for the connections that are astray
 }
@@ -197,6 +202,14 @@ func (p *pool) dialInTurn(dials *int) {
 			return
 		}
 	}
+}
+
+// mayBeRestarting reports whether the client has just lost its last connection, and no server has refused its secret
+// since (SPEC.md 13.7).
+func (p *pool) mayBeRestarting() bool {
+	isRecent := p.lostAt != 0 && p.m.now < p.lostAt+restartFor
+	answers := func(e *endpoint) bool { return e.isLive() || isUnauthorized(e.lastErr) }
+	return isRecent && !slices.ContainsFunc(p.endpoints, answers)
 }
 
 // needsTLS reports whether every address is refused, because the secret would leave this machine in clear text

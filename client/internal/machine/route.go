@@ -214,7 +214,7 @@ func (a *acquire) chooseAmong(spares bool) choice {
 }
 
 // endRound is for an acquire that has asked every live connection in vain. While there is one, all are asked
-// again after a pause. Otherwise the call fails as soon as every address was dialled in vain.
+// again after a pause. Otherwise the call fails as soon as every address was dialled in vain, unless it awaits a restart.
 func (a *acquire) endRound() {
 	m := a.m
 	s := &a.search
@@ -231,7 +231,7 @@ func (a *acquire) endRound() {
 	if s.nextRoundAt > m.now+pause {
 		hasOwnLimit := a.Redials && a.Wait < 0 && m.now < a.began+a.SearchFor
 		// Behind one address, a call that has waited may lose several connections in a row.
-		redials := m.settings.RetriesUnreachable || hasOwnLimit || (s.hasWaited && found.wasReached)
+		redials := m.settings.RetriesUnreachable || hasOwnLimit || (s.hasWaited && found.wasReached) || a.awaitsRestart()
 		retries := found.isConnected || (redials && !found.isDialling && !m.pool.refusesSecret() && !m.pool.needsTLS())
 		hasTime := hasOwnLimit || m.now+pause-s.unservedSince <= m.settings.RetryFor
 		switch {
@@ -248,6 +248,12 @@ func (a *acquire) endRound() {
 		}
 	}
 	a.awaitConnection()
+}
+
+// awaitsRestart reports whether the call goes on by default, although no server can be reached (SPEC.md 13.7).
+func (a *acquire) awaitsRestart() bool {
+	queues := a.Wait >= 0 && a.query == nil && !a.IsInternal
+	return queues && !a.m.settings.RetriesUnreachable && a.m.pool.mayBeRestarting()
 }
 
 func (a *acquire) awaitConnection() {

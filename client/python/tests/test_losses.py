@@ -44,15 +44,15 @@ def test_a_waiter_pauses_and_ends_if_each_request_is_dropped(after: float) -> No
     assert len(server.received) <= 100
 
 
-def test_a_waiter_ends_at_once_if_the_address_refuses() -> None:
+def test_a_waiter_ends_after_ten_seconds_if_the_address_refuses() -> None:
     world, server, call = waiting()
     server.goes_down()
-    world.run(0.1)
+    assert world.ends(call, 10.1) > 9.5
     assert isinstance(call.error, errors.NoConnection)
 
 
-def test_a_call_that_has_not_waited_ends_at_once_if_each_request_is_dropped() -> None:
+def test_a_call_that_has_not_waited_ends_in_ten_seconds_if_each_request_is_dropped() -> None:
     world, server, call = waiting(0.1)
     drop_each_request(server, 0)
-    world.run(0.1)
+    world.ends(call, 10)
     assert isinstance(call.error, errors.NoConnection)

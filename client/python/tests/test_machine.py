@@ -206,7 +206,7 @@ def test_no_connection_at_once_if_all_addresses_refuse() -> None:
     world = two()
     for server in world.servers.values():
         server.goes_down()
-    world.run(0.1)
+    world.run(10.1)  # so it is no restart
     call = world.acquire()
     assert world.ends(call, 1) < 0.1
     assert isinstance(call.error, errors.NoConnection)
@@ -413,7 +413,7 @@ def test_a_server_that_hangs_up_on_each_acquire_is_no_hot_loop() -> None:
     call = world.acquire()
     world.ends(call, 20)
     assert isinstance(call.error, errors.NoConnection)
-    assert len(server.received) < 50
+    assert len(server.received) < 100  # in 10 s, on two connections
 
 
 def test_who_stood_in_a_queue_dials_what_was_down_meanwhile() -> None:

@@ -233,7 +233,7 @@ def test_the_tokens_of_the_fragments(node: Server) -> None:
 
 def test_the_options_of_the_fragments(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("STILE_URL", f"stile://open-sesame@{node.addresses}")
-    with execute(recipe("client/python/README.md", "retry_for=30"))["locks"] as locks, locks.lock("door"):
+    with execute(recipe("client/python/README.md", "STILE_URL=stiles"))["locks"] as locks, locks.lock("door"):
         assert node.is_held("door")
     code = recipe("docs/stuck-locks.md", "free_after_exit")
     local = re.sub(r'"10\.0\.0\.1,.*?"', repr(node.addresses), code)

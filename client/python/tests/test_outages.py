@@ -137,7 +137,7 @@ def test_a_slow_lookup_does_not_fail_a_call_that_may_wait() -> None:
     world.run(0.1)
     patient, hasty = world.acquire(), world.acquire("gate", wait=2)
     world.run(2.1)
-    assert isinstance(hasty.error, errors.NotGranted)
+    assert isinstance(hasty.error, errors.NoConnection)
     world.run(20)
     assert patient.grant
 

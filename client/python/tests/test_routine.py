@@ -7,6 +7,7 @@ from test_values import begin
 from world import Answer, Server, World
 
 import stile_lock as stile
+from stile_lock._machine.query import Look
 from stile_lock._machine.several import AcquireAll
 
 
@@ -110,3 +111,58 @@ def test_only_the_callers_try_of_several_keys_waits_for_slow_answers() -> None:
     call = begin(world, AcquireAll(world.machine, [b"c", b"d"], 1000, 30_000, 1, b"", lambda: None))
     assert world.ends(call, 1.25) > 1.2
     assert isinstance(call.error, stile.NotGranted)
+
+
+def test_calls_that_queue_ride_out_a_restart() -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    server.on["A"] = None
+    queued = world.acquire("queued")
+    several = begin(world, AcquireAll(world.machine, [b"a", b"b"], 30_000, 30_000, 1, b"", lambda: None))
+    world.run(15)
+    for _ in range(3):  # each loss has its own 10 s
+        server.goes_down()
+        world.run(1)
+        server.up = True
+        world.run(3.5)
+    server.goes_down()
+    world.run(0.1)
+    new = world.acquire("new", 30, share=2)
+    world.run(0.5)
+    server.on.clear()
+    server.up = True
+    world.run(0.6)
+    assert queued.grant
+    assert new.grant
+    assert len(several.grants) == 2
+
+
+@pytest.mark.parametrize(
+    ("name", "wait", "retry_for", "since", "takes"),
+    [
+        ("no limit", None, None, 4, 6),
+        ("a wait", 2, None, 0, 2),
+        ("later", None, None, 11, 0),
+        ("no retries", None, 0, 0, 0),
+        ("longer retries", None, 20, 0, 19.75),
+        ("a try", 0, None, 0, 0),
+        ("holder", None, None, 0, 0),
+    ],
+)
+def test_an_outage_ends_each_call_with_no_connection(
+    name: str, wait: float | None, retry_for: float | None, since: float, takes: float
+) -> None:
+    world = connected("s1:1", retry_for=retry_for)
+    world.servers["s1:1"].goes_down()
+    world.run(since + 0.002)
+    call = begin(world, Look(world.machine, b"k")) if name == "holder" else world.acquire("k", wait)
+    assert world.ends(call, takes + 0.27) > takes - 0.01
+    assert isinstance(call.error, stile.NoConnection)
+
+
+def test_servers_that_drop_each_connection_do_not_keep_a_call_going() -> None:
+    world = connected("s1:1")
+    world.servers["s1:1"].on["A"] = lambda server, _: server.hangs_up()
+    call = world.acquire("k")
+    world.ends(call, 10.3)
+    assert isinstance(call.error, stile.NoConnection)

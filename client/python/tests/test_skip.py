@@ -45,7 +45,8 @@ def test_the_call_looks_for_a_node_as_long_as_any_other(retry_for: float | None)
         call, ordinary = try_until_served(world), world.acquire("gate")
         world.ends(call, 40)
         assert isinstance(call.error, error)
-        assert world.ends(ordinary, 1) < 1
+        awaits_restart = retry_for is None and error is stile.NoConnection  # only a call that queues does
+        world.ends(ordinary, 11 if awaits_restart else 1)
 
 
 def test_the_call_gives_up_on_a_node_that_answers_only_pings() -> None:

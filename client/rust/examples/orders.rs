@@ -15,7 +15,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: orders ADDRESSES DIRECTORY".into());
     };
     fs::create_dir_all(receipts)?;
-    let locks = Client::builder(addresses).retry_for(Duration::from_secs(30)).connect().await?;
+    let locks = Client::connect(addresses).await?;
     for order in 1..=10 {
         let receipt = Path::new(receipts).join(order.to_string());
         locks

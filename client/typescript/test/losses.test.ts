@@ -40,9 +40,11 @@ for (const after of [0, 300]) {
 	});
 }
 
-test("a waiter ends at once if the address refuses", () => {
+test("a waiter ends after 10 s if the address refuses", () => {
 	const { world, server, caller } = waiting();
 	server.down();
-	world.run(100);
+	world.run(9500);
+	assert.equal(caller.call.done, false);
+	world.run(600);
 	assert.ok(caller.error instanceof NoConnectionError);
 });

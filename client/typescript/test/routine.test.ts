@@ -1,9 +1,9 @@
 /** Calls during routine events (SPEC.md 13.7). Each client has the same tests. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NotGrantedError } from "../src/index.js";
+import { NoActiveError, NoConnectionError, NotGrantedError } from "../src/index.js";
 import { Tries } from "../src/machine/several.js";
-import { but, type Server, World } from "./world.js";
+import { but, type Server, serve, World } from "./world.js";
 
 test("an answer of the active node decides", () => {
 	for (const [wait, answer, isBusy] of [
@@ -104,4 +104,60 @@ test("only the caller's try of several keys waits for slow answers", () => {
 		world.run(1000);
 		assert.equal(took, isBrief ? 200 : 602);
 	}
+});
+
+test("calls that queue ride out a restart", () => {
+	const world = new World(1);
+	const server = world.server(1);
+	server.script = but("A", () => undefined);
+	const queued = world.acquire("queued");
+	world.run(15_000);
+	// Each loss has its own 10 s.
+	for (let i = 0; i < 3; i++) {
+		server.down();
+		world.run(1000);
+		server.dials = "accepts";
+		world.run(3500);
+	}
+	server.down();
+	world.run(100);
+	const late = world.acquire("new", { wait: 30_000, share: 2 });
+	world.run(500);
+	server.script = serve;
+	server.dials = "accepts";
+	world.run(600);
+	assert.ok(queued.grant && late.grant, String(queued.error ?? late.error));
+});
+
+test("an outage ends each call with NoConnectionError", () => {
+	const cases: Record<string, { wait?: number; skips?: boolean; retryForMs?: number; since?: number; ms?: number }> = {
+		"no limit": { since: 4000, ms: 6000 },
+		"a wait": { wait: 2000, ms: 2000 },
+		later: { since: 11_000 },
+		"no retries": { retryForMs: 0 },
+		"longer retries": { retryForMs: 20_000, ms: 19_750 },
+		"a try": { wait: -1 },
+		runIfFree: { wait: -1, skips: true },
+	};
+	for (const [name, { wait = 0, skips = false, retryForMs, since = 0, ms = 0 }] of Object.entries(cases)) {
+		const world = new World(1, { retryForMs });
+		world.server(1).down();
+		world.run(since);
+		const began = world.now;
+		const caller = world.acquire("k", { wait, skips });
+		world.run(30_000);
+		const late = caller.endedAt - began - ms;
+		assert.ok(
+			caller.error instanceof NoConnectionError && late >= 0 && late <= 270,
+			`${name}: ${late} ms late: ${caller.error}`,
+		);
+	}
+});
+
+test("servers that drop each connection do not keep a call going", () => {
+	const world = new World(1);
+	world.server(1).script = but("A", () => "reset");
+	const caller = world.acquire("k");
+	world.run(10_300);
+	assert.ok(caller.error instanceof NoConnectionError || caller.error instanceof NoActiveError, String(caller.error));
 });

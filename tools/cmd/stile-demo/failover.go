@@ -24,7 +24,7 @@ func failover(ctx context.Context, ns *rig.Cluster) error {
 		failed  = make(chan error, 1)
 	)
 	for w := range 5 {
-		c, err := client.Dial(ctx, ns.Addrs(), client.RetryFor(5*time.Second), client.Logger(slog.New(slog.DiscardHandler)))
+		c, err := client.Dial(ctx, ns.Addrs(), client.Logger(slog.New(slog.DiscardHandler)))
 		if err != nil {
 			return err
 		}

@@ -468,6 +468,9 @@ impl Acquire {
     }
 
     fn limit_passed(&mut self, m: &mut Machine) {
+        if self.pending().is_none() && self.awaits_restart(m) {
+            return self.fail_unconnected(m); // As if it had not waited for the restart.
+        }
         if self.options.awaits_answer {
             return self.await_answer_or_time_out(m);
         }

@@ -10,6 +10,8 @@ use super::wire::Profiles;
 use super::{NEVER, Settings, Time};
 use crate::error::Result;
 
+/// How long after the loss of its last connection a client expects the servers back (SPEC.md 13.7).
+const RESTART_FOR: Time = Time::from_secs(10);
 const FORWARD_ADVICE: &str =
     "If clients can't reach each node directly, connect them to stiled --listen-forward";
 
@@ -82,6 +84,16 @@ impl Pool {
     /// clear text (SPEC.md 13.35).
     pub fn needs_tls(&self) -> bool {
         self.regular().all(|endpoint| endpoint.state() == super::NEEDS_TLS)
+    }
+
+    /// Whether the client has just lost its last connection, and no server has refused its secret
+    /// since (SPEC.md 13.7).
+    pub fn may_be_restarting(&self, now: Time) -> bool {
+        let lost_at = self.regular().filter_map(|endpoint| endpoint.lost_at).max();
+        let answers = |endpoint: &Endpoint| {
+            endpoint.live().is_some() || endpoint.refusal.as_deref() == Some("unauthorized")
+        };
+        lost_at.is_some_and(|at| now < at + RESTART_FOR) && !self.regular().any(answers)
     }
 
     /// Returns the endpoints that have the address of a connection, its own included.

@@ -54,9 +54,10 @@ async fn errors_name_each_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_retry_for_waits_for_unreachable_servers() {
+async fn only_retry_for_waits_through_a_long_outage() {
     let (cluster, client) = Cluster::start().await;
     cluster.kill_all();
+    sleep(ms(10_100)).await;
     assert_eq!(kind(takes(0, client.acquire("door")).await), ErrorKind::NoConnection);
 
     let patient = takes(0, cluster.connect(Client::builder(ADDRESSES).retry_for(HOUR))).await;

@@ -54,9 +54,12 @@ async fn waiter_pauses_and_ends_if_each_request_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiter_ends_at_once_if_the_address_refuses() {
+async fn waiter_ends_after_ten_seconds_if_the_address_refuses() {
     let (cluster, _holder, waiter) = waiting().await;
     cluster.kill_all();
+    sleep(ms(9700)).await;
+    assert!(!waiter.is_finished());
+    sleep(ms(320)).await;
     assert_eq!(kind(takes(0, waiter).await.unwrap()), ErrorKind::NoConnection);
 }
 

@@ -3,9 +3,9 @@
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::Cluster;
+use super::cluster::{ADDRESSES, Cluster};
 use super::{HOUR, kind, ms, takes};
-use crate::ErrorKind;
+use crate::{Builder, Client, ErrorKind};
 
 #[tokio::test(start_paused = true)]
 async fn answer_of_the_active_node_decides() {
@@ -85,4 +85,61 @@ async fn only_the_callers_try_of_several_keys_waits_for_slow_answers() {
     };
     let all = takes(1230, client.acquire_all(["c", "d"]).wait(ms(1000)));
     assert_eq!(kind(tokio::join!(all, hand_over).0), ErrorKind::Unanswered);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_queue_ride_out_a_restart() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().ignored = "A";
+    let restarts = async {
+        sleep(ms(15_000)).await;
+        // Each loss has its own 10 s.
+        for _ in 0..3 {
+            cluster.kill_all();
+            sleep(ms(1000)).await;
+            cluster.state().down.clear();
+            sleep(ms(3500)).await;
+        }
+        cluster.kill_all();
+        sleep(ms(600)).await;
+        cluster.state().ignored = "";
+        cluster.state().down.clear();
+    };
+    let new = async {
+        sleep(ms(28_600)).await;
+        client.acquire("new").wait(ms(30_000)).await
+    };
+    let several = client.acquire_all(["a", "b"]).wait(ms(40_000));
+    let (queued, several, new, ()) = tokio::join!(client.acquire("queued"), several, new, restarts);
+    drop((queued.unwrap(), several.unwrap(), new.unwrap()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_ends_each_call_with_no_connection() {
+    for (name, wait, retry_for, since, millis) in [
+        ("no limit", None, None, 4000, 5990),
+        ("a wait", Some(2000), None, 0, 2000),
+        ("later", None, None, 11_000, 0),
+        ("no retries", None, Some(0), 0, 0),
+        ("longer retries", None, Some(20_000), 0, 19_750),
+        ("a try", Some(0), None, 0, 0),
+        ("holder", None, None, 0, 0),
+    ] {
+        let (cluster, _) = Cluster::start().await;
+        let builder =
+            retry_for.map(ms).into_iter().fold(Client::builder(ADDRESSES), Builder::retry_for);
+        let client = cluster.connect(builder).await;
+        sleep(ms(10)).await;
+        cluster.kill_all();
+        sleep(ms(since + 5)).await;
+        let began = Instant::now();
+        let error = match wait {
+            _ if name == "holder" => kind(client.holder("k").await),
+            Some(wait) => kind(client.acquire("k").wait(ms(wait)).await),
+            None => kind(client.acquire("k").await),
+        };
+        let took = began.elapsed();
+        assert_eq!(error, ErrorKind::NoConnection, "{name}");
+        assert!((ms(millis)..=ms(millis + 280)).contains(&took), "{name}: {took:?}");
+    }
 }

@@ -291,6 +291,11 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		return awaits;
 	}
 
+	protected override awaitsRestart(now: number): boolean {
+		const queues = !this.triesOnce && !this.isInternal;
+		return queues && this.machine.retryForMs === undefined && this.machine.pool.mayBeRestarting(now);
+	}
+
 	protected override mayAsk(conn: Conn): boolean {
 		return super.mayAsk(conn) && this.mayRepeat(conn);
 	}
@@ -594,6 +599,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
+		if (!this.request && this.awaitsRestart(now)) {
+			this.fail(this.unserved(false), now); // as if it had not waited for the restart
+			return;
+		}
 		const goesOn = this.awaitsNode ? this.stillAwaitsNode(now) : this.awaitsAnswer && this.stillAwaitsAnswer(now);
 		if (goesOn) {
 			this.setLimit(now + ANSWER_GRACE);

@@ -104,7 +104,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 
 	/**
 	 * Schedules another round after every live connection has failed, and dials the other addresses. Without a live connection,
-	 * the call fails when all dials have failed.
+	 * the call fails when all dials have failed, unless it awaits a restart.
 	 */
 	protected retryOrFail(now: number): void {
 		const { machine } = this;
@@ -133,7 +133,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);
 		this.again ??= new Timer(machine.timers, (now) => this.nextRound(now));
 		if (this.again.at > now + pause) {
-			const dialsAgain = machine.retryForMs !== undefined || (this.hasWaited && wasReached);
+			const dialsAgain = machine.retryForMs !== undefined || (this.hasWaited && wasReached) || this.awaitsRestart(now);
 			const goesOn = isConnected || (dialsAgain && !isDialling && !machine.pool.needsTls);
 			const limit = this.unservedSince + (machine.retryForMs ?? RETRY_FOR);
 			// A call that has not reached a server yet waits for a slow lookup or secret, however long that takes.
@@ -148,7 +148,12 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		machine.waitingForConnection.add(this);
 	}
 
-	private unserved(isConnected: boolean): StileError {
+	/** Whether the call goes on by default, although no server can be reached (SPEC.md 13.7). */
+	protected awaitsRestart(_now: number): boolean {
+		return false;
+	}
+
+	protected unserved(isConnected: boolean): StileError {
 		const { pool } = this.machine;
 		const whyUnreached = pool.needsTls ? "every address is skipped" : "no server could be reached";
 		const whyUnconnected = pool.isUnauthorized ? "the secret is missing or wrong" : whyUnreached;

@@ -213,6 +213,10 @@ class Acquire(Routed):
         elif not (self.key in self.machine.releasing and self._follows_release(now)):
             self._choose(now)
 
+    def _awaits_restart(self, now: float) -> bool:
+        queues = not self.tries_once and not self.is_internal
+        return queues and self.machine.retry_for is None and self.machine.pool.may_be_restarting(now)
+
     def _follows_release(self, now: float) -> bool:
         """On another connection the acquire could overtake the release, and find the key held."""
         conn = self.machine.released_on(self.key)
@@ -568,7 +572,9 @@ class Acquire(Routed):
         request = self._request
         refused = self._refused and (not request or now <= request.sent + HELD_BY_SERVER)
         refused = refused or self._place.refused_at is not None
-        if self._waits_for_node:
+        if not request and self._awaits_restart(now):
+            self._fail_unserved(False, now)  # as if it had not waited for the restart
+        elif self._waits_for_node:
             self._await_node(refused, now)
         elif self.until_served and (request or self._asked):
             self._await_answer(request or self._asked[-1], refused, now)

@@ -72,7 +72,7 @@ class Endpoint:
         self._beat_at = now
         self._ceased: float | None = None  # when an unlisted address stopped serving
         self._retire: Timer | None = None
-        self._lost_at: float | None = None
+        self.lost_at: float | None = None
 
     def start(self, now: float, on_demand: bool = False) -> None:
         """Starts a try: the driver looks the name up, and then each IP address gets its turn."""
@@ -176,8 +176,8 @@ class Endpoint:
     def _opened(self, conn: Conn, now: float) -> None:
         after_outage = self.failures > 0 or now > self._began + SLOW_DIAL
         self.spare, self._served, self.failures, self._ceased = False, True, 0, None
-        if self._lost_at is not None:
-            self.machine.reconnected(self.address, now - self._lost_at, now)
+        if self.lost_at is not None:
+            self.machine.reconnected(self.address, now - self.lost_at, now)
         self.machine.connected_again(conn, after_outage, now)
 
     def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None:
@@ -193,7 +193,7 @@ class Endpoint:
         self.schedule_removal(now)
 
     def _closed(self, conn: Conn, now: float) -> None:
-        self._lost_at = now
+        self.lost_at = now
         if not self.machine.closed:
             self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, self.why)
 

@@ -13,6 +13,7 @@ from .further import Annex
 from .redirect import FORWARD_ADVICE, Redirect, target_of, why_unusable
 
 MAX_UNLISTED = 16
+RESTART_FOR = 10.0  # how long after the loss of its last connection a client expects the servers back (SPEC.md 13.7)
 
 _NONE_FAILED: frozenset[Home] = frozenset()  # shared, since the first connection serves most requests
 
@@ -51,6 +52,12 @@ class Pool:
 
     def refuses_secret(self) -> bool:
         return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
+
+    def may_be_restarting(self, now: float) -> bool:
+        """Whether the client has just lost its last connection, and no server has refused its secret since."""
+        is_recent = any(e.lost_at is not None and now < e.lost_at + RESTART_FOR for e in self.endpoints)
+        is_connected = any(e.conn and e.conn.live for e in self.endpoints)
+        return is_recent and not is_connected and not self.refuses_secret()
 
     def needs_tls(self) -> bool:
         """Whether every address is refused, because the secret would leave this machine in clear text."""

@@ -197,7 +197,8 @@ class Routed(Call):
 
     def _retry_or_fail(self, now: float) -> None:
         """Schedules another round after every live connection has failed, and dials the other addresses. Without a live
-        connection, the call fails when all dials have ended. A call that has waited goes on if a dial succeeded.
+        connection, the call fails when all dials have ended. A call that has waited goes on if a dial succeeded, and
+        so does one that awaits a restart.
         """
         machine = self.machine
         machine.pool.astray.asked_in_vain(now)
@@ -215,7 +216,7 @@ class Routed(Call):
             return
         pause = RETRY_MAX if connected and dialling else retry_pause(self._rounds)
         if self._again_at > now + pause:
-            dials_again = machine.retry_for is not None or (self._has_waited and reached)
+            dials_again = machine.retry_for is not None or (self._has_waited and reached) or self._awaits_restart(now)
             retries = connected or (dials_again and not dialling and not machine.pool.needs_tls())
             limit = RETRY_FOR if machine.retry_for is None else machine.retry_for
             if retries and now + pause <= self._unserved_since + limit:
@@ -223,16 +224,23 @@ class Routed(Call):
                 self._again_at = now + pause
                 self._again = machine.timers.at(self._again_at, self._next_round)
             elif not dialling:
-                inactive = connected and not self._crowded
-                what = "no server is active" if inactive else "no server could be reached"
-                if not connected:
-                    what = machine.pool.why_unconnected()
-                kind = NoActive if inactive else NoConnection
-                error = kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost)
-                error._needs_tls = machine.pool.needs_tls()
-                self._fail(error, now)
+                self._fail_unserved(bool(connected), now)
                 return
         self._wait_in(machine.waiting_for_connection)
+
+    def _awaits_restart(self, now: float) -> bool:
+        """Whether the call goes on by default, although no server can be reached (SPEC.md 13.7)."""
+        return False
+
+    def _fail_unserved(self, connected: bool, now: float) -> None:
+        inactive = connected and not self._crowded
+        what = "no server is active" if inactive else "no server could be reached"
+        if not connected:
+            what = self.machine.pool.why_unconnected()
+        kind = NoActive if inactive else NoConnection
+        error = kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost)
+        error._needs_tls = self.machine.pool.needs_tls()
+        self._fail(error, now)
 
     def _wait_in(self, queue: Queue) -> None:
         self._queue = queue

@@ -297,16 +297,27 @@ impl Acquire {
         } else if is_connected {
             self.fail(self.unserved(ErrorKind::NoActive, "no server is active", m), m);
         } else {
-            let code = m.pool.regular().find_map(|endpoint| endpoint.refusal.as_deref());
-            let problem = match code {
-                Some("unauthorized") => "the secret is missing or wrong",
-                _ if m.pool.needs_tls() => "every address is skipped",
-                _ => "cannot connect to any server",
-            };
-            let mut error = self.unserved(ErrorKind::NoConnection, problem, m);
-            error.needs_tls = m.pool.needs_tls();
-            self.fail(error.with_code(code), m);
+            self.fail_unconnected(m);
         }
+    }
+
+    pub(super) fn fail_unconnected(&mut self, m: &mut Machine) {
+        let code = m.pool.regular().find_map(|endpoint| endpoint.refusal.as_deref());
+        let problem = match code {
+            Some("unauthorized") => "the secret is missing or wrong",
+            _ if m.pool.needs_tls() => "every address is skipped",
+            _ => "cannot connect to any server",
+        };
+        let mut error = self.unserved(ErrorKind::NoConnection, problem, m);
+        error.needs_tls = m.pool.needs_tls();
+        self.fail(error.with_code(code), m);
+    }
+
+    /// Whether the call goes on by default, although no server can be reached (SPEC.md 13.7).
+    pub(super) fn awaits_restart(&self, m: &Machine) -> bool {
+        let is_users = self.is_lock() && !self.options.is_probe && !self.options.is_claim;
+        let queues = is_users && self.options.wait != Some(Duration::ZERO);
+        queues && m.settings.retry_for.is_none() && m.pool.may_be_restarting(m.now)
     }
 
     /// Returns `false` if the acquire has nothing left to wait for.
@@ -317,7 +328,7 @@ impl Acquire {
         }
         // A dial that succeeded was not in vain, even if its connection is lost again.
         let was_reached = m.pool.regular().any(|endpoint| endpoint.failed_dials == 0);
-        let dials_again = m.settings.retry_for.is_some() || was_reached;
+        let dials_again = m.settings.retry_for.is_some() || was_reached || self.awaits_restart(m);
         let retries = is_connected || (dials_again && !is_dialling && !m.pool.needs_tls());
         let retry_for = m.retry_for();
         let unserved_for = m.now - self.unserved_since;

@@ -193,8 +193,9 @@ public final class StileBuilder {
 
   /**
    * Sets how long an acquire keeps trying, within its wait, while no server is active or reachable.
-   * By default it tries for 10 seconds while any server answers, as in a failover, and fails at
-   * once if none can be reached (SPEC.md 13.7).
+   * By default it tries for 10 seconds while any server answers, as in a failover. If none can be
+   * reached, a call that queues tries until 10 seconds after the client has lost its last
+   * connection, and any other call fails at once (SPEC.md 13.7).
    */
   public StileBuilder retryFor(Duration duration) {
     this.retryFor = Duration.ofMillis(Wire.millis("retryFor", duration));

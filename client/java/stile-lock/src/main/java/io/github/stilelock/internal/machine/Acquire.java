@@ -280,6 +280,12 @@ public final class Acquire extends Seeker<Grant> {
     return awaitsNode && answerLost;
   }
 
+  @Override
+  boolean awaitsRestart(long now) {
+    boolean queues = terms.waitMillis() != Wire.NO_QUEUE && !isInternal;
+    return queues && machine.settings.retryFor() == null && machine.pool.mayBeRestarting(now);
+  }
+
   private void send(Conn connection, long now) {
     long waitMillis = batch != null ? Wire.NO_QUEUE : terms.waitMillis();
     if (waitMillis > 0) {
@@ -522,6 +528,10 @@ public final class Acquire extends Seeker<Grant> {
     }
     if (pending != null && now < deadline + ANSWER_GRACE) {
       limit.set(deadline + ANSWER_GRACE);
+      return;
+    }
+    if (pending == null && awaitsRestart(now)) {
+      route.failUnconnected(now); // As if it had not waited for the restart.
       return;
     }
     if (pending != null && tryGoesOn(pending, now)) {

@@ -9,6 +9,9 @@ import java.util.StringJoiner;
 
 /** The endpoints, and the order in which calls use them: SPEC.md 13.1, 13.4 and 13.5. */
 public final class Pool {
+  /** How long after the loss of its last connection a client expects the servers back. */
+  private static final long RESTART_FOR = 10 * Timers.SECOND;
+
   public final List<Endpoint> endpoints = new ArrayList<>();
 
   /** How many dials have ended. A call compares it to tell fresh failures from old ones. */
@@ -54,6 +57,16 @@ public final class Pool {
     return connection.isUsable()
         && (!connection.endpoint.isSpare()
             || usable().stream().allMatch(c -> c.endpoint.isSpare()));
+  }
+
+  /**
+   * Whether the client has just lost its last connection, and no server has refused its secret
+   * since: SPEC.md 13.7.
+   */
+  boolean mayBeRestarting(long now) {
+    boolean isRecent =
+        endpoints.stream().anyMatch(e -> e.lostAt() >= 0 && now < e.lostAt() + RESTART_FOR);
+    return isRecent && endpoints.stream().noneMatch(e -> e.live() != null || e.isUnauthorized());
   }
 
   /** Whether every address is refused, because the secret needs TLS: SPEC.md 13.35. */

@@ -213,7 +213,7 @@ final class Route {
     }
   }
 
-  private void failUnconnected(long now) {
+  void failUnconnected(long now) {
     boolean refused = machine.pool.endpoints.stream().anyMatch(Endpoint::isUnauthorized);
     boolean needsTls = machine.pool.needsTls();
     String unreached = needsTls ? "every address is skipped" : "no server could be reached";
@@ -237,7 +237,8 @@ final class Route {
     long limit = startedAt + (retryFor == null ? RETRY_FOR : retryFor.toNanos());
     boolean reached = machine.pool.endpoints.stream().anyMatch(Endpoint::wasReached);
     boolean mayDial = !machine.pool.needsTls();
-    boolean dialsAgain = mayDial && (retryFor != null || (hasWaited && reached));
+    boolean outlastsDials = retryFor != null || (hasWaited && reached) || call.awaitsRestart(now);
+    boolean dialsAgain = mayDial && outlastsDials;
     if ((connected || (dialsAgain && !dialling)) && nextRound <= limit) {
       pause.set(nextRound);
       return true;

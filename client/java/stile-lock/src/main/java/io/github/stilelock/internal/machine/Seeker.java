@@ -77,6 +77,11 @@ public abstract class Seeker<T> extends Call<T> {
     return false;
   }
 
+  /** Whether the call goes on by default, although no server can be reached: SPEC.md 13.7. */
+  boolean awaitsRestart(long now) {
+    return false;
+  }
+
   /** The caller no longer wants the result. */
   public void abandon(long now) {
     giveUp(new CancellationException(), now);

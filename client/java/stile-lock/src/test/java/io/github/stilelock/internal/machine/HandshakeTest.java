@@ -17,7 +17,8 @@ class HandshakeTest {
   private Acquire acquire(long own, long servers) {
     world.handshakeMillis = List.of(own, servers, own);
     world.servers.get(0).resetConnections();
-    return world.start(new Terms("door", Wire.NO_LIMIT, 60_000, 1, false, false, ""));
+    // A call that does not queue ends with its first dial.
+    return world.start(new Terms("door", Wire.NO_LIMIT, 60_000, 1, false, false, "").ifFree());
   }
 
   private void assertTimesOutAfter(long millis, Acquire acquire) {

@@ -54,18 +54,20 @@ class LossesTest {
   }
 
   @Test
-  void waiterEndsAtOnceIfTheAddressRefuses() {
+  void waiterEndsAfterTenSecondsIfTheAddressRefuses() {
     var result = waiting(60_000);
     server.crash();
-    world.run(100);
+    world.run(9500);
+    assertThat(result).isNotDone();
+    world.run(600);
     assertThat(World.failure(result)).isInstanceOf(NoConnectionException.class);
   }
 
   @Test
-  void callThatHasNotWaitedEndsAtOnceIfEachRequestIsDropped() {
+  void callThatHasNotWaitedEndsAfterTenSecondsIfEachRequestIsDropped() {
     var result = waiting(100);
     dropEachRequest(0);
-    world.run(100);
+    world.run(10_000);
     assertThat(World.failure(result)).isInstanceOf(NoConnectionException.class);
   }
 }

@@ -282,7 +282,7 @@ class MachineTest {
   void acquiresThatWaitForRoomFailWhenAllServersDie() {
     List<Acquire> acquires = acquireMany();
     world.servers.forEach(World.Server::crash);
-    world.run(100);
+    world.run(10_300);
     assertThat(acquires)
         .allMatch(acquire -> failure(acquire.result) instanceof NoConnectionException);
   }

@@ -21,6 +21,11 @@ class OutageTest {
     return world.start(new Terms("door", Wire.NO_LIMIT, leaseMillis, 1, renews, false));
   }
 
+  /** Starts a call that awaits no restart. */
+  private Acquire acquireIfFree() {
+    return world.start(new Terms("door", Wire.NO_QUEUE, 30_000, 1, true, false).ifFree());
+  }
+
   private Grant hold(long leaseMillis, boolean renews) {
     Acquire acquire = acquire(leaseMillis, renews);
     world.run(10);
@@ -115,7 +120,7 @@ class OutageTest {
     world.ips = 3;
     first.recover();
     first.ignore("H");
-    Acquire acquire = acquire(60_000, true);
+    Acquire acquire = acquireIfFree();
     world.run(3010);
     assertThat(World.failure(acquire.result))
         .hasMessageContainingAll(
@@ -224,7 +229,7 @@ class OutageTest {
     first.crash();
     first.recover();
     first.answer("H", "H 1 10.0.0.1:5625 -\nE ? ? limit account shop has 5 connections");
-    Acquire acquire = acquire(30_000, true);
+    Acquire acquire = acquireIfFree();
     world.run(1000);
     assertThat(World.failure(acquire.result))
         .isInstanceOf(NoConnectionException.class)

@@ -2,6 +2,8 @@ package io.github.stilelock.internal.machine;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.stilelock.NoActiveException;
+import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
 import java.util.List;
 import org.junit.jupiter.api.Test;
@@ -117,5 +119,58 @@ class RoutineTest {
     several.start(world.now);
     world.run(610);
     assertThat(several.result().getNow(List.of())).hasSize(2).allMatch(Acquire::isGranted);
+  }
+
+  @Test
+  void callsThatQueueRideOutARestart() {
+    var world = new World(1);
+    World.Server server = world.servers.get(0);
+    server.ignore("A");
+    Acquire queued = world.start(terms(Wire.NO_LIMIT));
+    world.run(15_000);
+    for (int i = 0; i < 3; i++) { // Each loss has its own 10 s.
+      server.crash();
+      world.run(1000);
+      server.down = false;
+      world.run(3500);
+    }
+    server.crash();
+    world.run(100);
+    Acquire late = world.start(new Terms("new", 30_000, 30_000, 2, false, false));
+    world.run(500);
+    server.recover();
+    world.run(600);
+    assertThat(List.of(queued, late)).allMatch(Acquire::isGranted);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "no limit, 0, 4000, 6000",
+    "a wait, 2000, 0, 2000",
+    "later, 0, 11000, 0",
+    "a try, -1, 0, 0",
+    "runIfFree, 0, 0, 0"
+  })
+  void anOutageEndsEachCallWithNoConnection(String name, long waitMillis, long since, long takes) {
+    var world = new World(1);
+    world.servers.get(0).crash();
+    world.run(since);
+    Terms terms = terms(waitMillis);
+    Acquire call = world.start(name.equals("runIfFree") ? terms.ifFree() : terms);
+    world.run(Math.max(0, takes - 1));
+    assertThat(call.result()).isNotDone();
+    world.run(270);
+    assertThat(World.failure(call.result())).isInstanceOf(NoConnectionException.class);
+  }
+
+  @Test
+  void serversThatDropEachConnectionDoNotKeepACallGoing() {
+    var world = new World(1);
+    World.Server server = world.servers.get(0);
+    server.on("A", (connection, line) -> connection.fail("connection reset", world.now));
+    Acquire call = world.start(terms(Wire.NO_LIMIT));
+    world.run(10_300);
+    assertThat(World.failure(call.result()))
+        .isInstanceOfAny(NoConnectionException.class, NoActiveException.class);
   }
 }
