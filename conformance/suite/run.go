@@ -19,7 +19,7 @@ import (
 )
 
 // CurrentVersion returns the version of the suite. Every change of a feature file needs a new one.
-func CurrentVersion() string { return "1.16.0" }
+func CurrentVersion() string { return "1.17.0" }
 
 // Config says what to run and how.
 type Config struct {
