@@ -61,8 +61,9 @@ type OnceResult struct {
 // than half of what is left of the period. With [Every], the call also waits for a record that ends
 // within the wait, so that a job is not skipped because it starts a little early.
 //
-// The servers limit how long a key can be held: by default to 24 hours, see
-// --max-lease. A longer period is refused with [ErrInvalid], and fn isn't called.
+// A period can be up to 372 days long. An account's max-lease limits it too. So does the
+// servers' --max-lease with [Share], and below cluster version 5.
+// A longer period is refused with [ErrInvalid], and fn isn't called.
 // To find that out, the client briefly acquires key + "#max" as a reader.
 //
 // fn succeeds once per period, unless its machine dies or loses the lock before the
@@ -239,16 +240,16 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 	}
 }
 
-// checkLongest refuses a period that is longer than the servers' longest lease.
+// checkLongest refuses a period that is longer than the servers' longest record, or with a share their longest lease.
 // Their answer to an acquire tells it. That is a reader's, of another key: a
 // program that died right after it must not be in anybody's way.
 func (c *Client) checkLongest(ctx context.Context, key string, period time.Duration, shared bool) error {
 	if period <= leastMaximum {
 		return nil
 	}
-	probe, limits := "#max", "max-lease"
+	probe, limits := "#max", machine.RecordLimits
 	if shared { // it leaves no record, so the account's max-hold applies, from which #max is exempt
-		probe, limits = "#hold", "max-lease and max-hold"
+		probe, limits = "#hold", "their --max-lease or the account's max-lease and max-hold"
 	}
 	beside := func(suffix string) string { return key[:min(len(key), protocol.MaxKey-len(suffix))] + suffix }
 	began, wait := time.Now(), max(c.cfg.retryFor, onceWait)
@@ -264,7 +265,7 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 	// An answer tells what was left of the lease when it was sent.
 	if longest+time.Since(began) < period-time.Millisecond {
 		return &Error{Op: "once", Key: key, Outcome: DidNotHappen,
-			Err: fmt.Errorf("%w: the period is %v, but the servers let a key be held for %v at most: raise their --max-lease or the account's %s", ErrInvalid, period, longest, limits)}
+			Err: fmt.Errorf("%w: the period is %v, but the servers let a key be held for %v at most: raise %s", ErrInvalid, period, longest, limits)}
 	}
 	return nil
 }

@@ -6,6 +6,9 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
+// RecordLimits names the settings that limit a record.
+const RecordLimits = "the account's max-lease or, below cluster version 5, the servers' --max-lease"
+
 // record is what an F leaves on a key when a job is done (SPEC.md 13.23).
 type record struct {
 	value []byte // escaped

@@ -242,12 +242,12 @@ def test_once_is_tried_again_when_it_fails(locks: stile.Client) -> None:
 
 def test_once_refuses_a_period_that_the_servers_can_not_keep(locks: stile.Client) -> None:
     ran: list[object] = []
-    with pytest.raises(ValueError, match="a key be held for 86400 s at most"):
-        locks.run_once("weekly", timedelta(days=7), ran.append)
+    with pytest.raises(ValueError, match="a key be held for 32140800 s at most"):
+        locks.run_once("rare", timedelta(days=373), ran.append)
     with pytest.raises(ValueError, match="a millisecond or more"):
-        locks.run_once("weekly", 0, ran.append)
+        locks.run_once("rare", 0, ran.append)
     assert not ran
-    assert becomes_free(locks, "weekly")
+    assert becomes_free(locks, "rare")
 
 
 def test_several_holders(locks: stile.Client) -> None:

@@ -54,7 +54,7 @@ def test_the_warning_names_a_resumed_lock_and_not_its_claim(stile_node: str, cap
 
 def test_the_probe_of_once_is_not_the_users_lease(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
     with stile.Client(stile_node, retry_for=30) as locks, pytest.raises(ValueError, match="max-lease"):
-        locks.run_once("job", 300000, lambda _: None)
+        locks.run_once("job", 40000000, lambda _: None)
     assert shortened(caplog.messages) == []
 
 

@@ -67,12 +67,12 @@ impl Period {
         Self(Kind::Calendar(1, zone.map(String::from)))
     }
 
-    /// Returns the period of a week from Monday. The servers need a `--max-lease` of 168 hours.
+    /// Returns the period of a week from Monday.
     pub fn week(zone: Option<&str>) -> Self {
         Self(Kind::Calendar(7, zone.map(String::from)))
     }
 
-    /// Returns the period of a month. The servers need a `--max-lease` of 744 hours.
+    /// Returns the period of a month.
     pub fn month(zone: Option<&str>) -> Self {
         Self(Kind::Calendar(31, zone.map(String::from)))
     }

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { NoConnectionError, NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { checkFinished, checkResult } from "./lazy.js";
 import { COUNTED } from "./machine/grant.js";
+import { RECORD_LIMITS } from "./machine/keep.js";
 import { UNCONFIRMED_RELEASE } from "./machine/second-try.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { type Every, longestRecord, type Period, periodAt } from "./period.js";
@@ -267,7 +268,7 @@ export class Job<L extends JobLock> {
 	}
 
 	/**
-	 * Refuses a period that exceeds the servers' longest lease, which an acquire reveals. A crash leaves that key held, so it is
+	 * Refuses a period that exceeds the servers' maximum, which an acquire reveals. A crash leaves that key held, so it is
 	 * taken as a reader, or else has a random name.
 	 */
 	private async checkLongest(hasShares: boolean): Promise<void> {
@@ -284,7 +285,8 @@ export class Job<L extends JobLock> {
 		if (longest < leaseMs - 1) {
 			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is "${this.every.every}"`;
 			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;
-			throw new RangeError(`${what}, but ${most}: raise their --max-lease or the account's max-lease`);
+			const limits = hasShares ? RECORD_LIMITS : "their --max-lease or the account's max-lease";
+			throw new RangeError(`${what}, but ${most}: raise ${limits}`);
 		}
 	}
 }

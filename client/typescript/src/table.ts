@@ -2,6 +2,7 @@
 import * as wire from "./machine/wire.js";
 
 const MAX_LEASE = 86_400_000; // the default of a real server
+const MAX_RECORD = 372 * 86_400_000; // as on a real server
 const NEVER = Number.POSITIVE_INFINITY;
 
 interface Waiter {
@@ -153,7 +154,9 @@ export class LockTable {
 			const waitMs = Math.round(Number(fields[0]) * 1000);
 			const name = fields[2] ? `${key} ${fields[2]}` : "";
 			const limit = waitMs > 0 ? now + waitMs : NEVER;
-			this.acquire({ conn, key, leaseMs: this.leaseMs(fields[1]), share, limit, name, value, line: "" }, waitMs >= 0, now);
+			const checksMaximum = share === Number.POSITIVE_INFINITY && key.endsWith("#max"); // SPEC.md 4.8
+			const leaseMs = this.leaseMs(fields[1], checksMaximum ? MAX_RECORD : MAX_LEASE);
+			this.acquire({ conn, key, leaseMs, share, limit, name, value, line: "" }, waitMs >= 0, now);
 		} else if (op === "C") {
 			this.cancel(`${key} ${token}`, now);
 			say(line);
@@ -167,7 +170,7 @@ export class LockTable {
 			say(line);
 			this.free(grant, now);
 		} else {
-			const leaseMs = this.leaseMs(fields[1], op === "F" ? (MAX_LEASE / 12) * 13 : MAX_LEASE);
+			const leaseMs = this.leaseMs(fields[1], op === "F" ? (MAX_RECORD / 12) * 13 : MAX_LEASE);
 			grant.ends = now + leaseMs;
 			grant.isRecord = op === "F";
 			grant.value = value || grant.value;

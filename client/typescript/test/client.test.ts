@@ -307,7 +307,7 @@ test("what can't be sent is refused before anything is sent", async () => {
 		await assert.rejects(locks.acquire("door", options as never), TypeError);
 	}
 	await assert.rejects(
-		locks.runOnce("weekly", 7 * 86_400_000, () => {}),
+		locks.runOnce("rare", 373 * 86_400_000, () => {}),
 		/--max-lease/,
 	);
 	assert.throws(() => connect(undefined as never), /no address/);

@@ -22,7 +22,7 @@ test("a real node's shortened lease is logged once, and a lease that ran out is 
 	await resumed.keep(420_000_000);
 	await resumed.release();
 	await assert.rejects(
-		locks.runOnce("job", 500_000_000, () => {}),
+		locks.runOnce("job", 50_000_000_000, () => {}),
 		/max-lease/,
 	);
 	assert.deepEqual(

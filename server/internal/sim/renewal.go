@@ -6,6 +6,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
+	"github.com/stile-lock/stile/server/internal/core/versions"
 )
 
 // Two rules end a holder's renewals: a soft break, and the max-hold of its account. Neither may shorten its lease, so the
@@ -19,6 +20,8 @@ func (n *node) maxLease() time.Duration {
 	}
 	return 24 * time.Hour
 }
+
+func (p *process) hasLongRecords() bool { return p.member.Version() >= versions.LongRecords }
 
 // faultSoftBreak has an operator revoke the grants of a key.
 func (s *Sim) faultSoftBreak() {
@@ -56,9 +59,9 @@ func (c *client) stopsRenewing(k *call, a *answer) bool {
 	return true
 }
 
-// renewed returns the grant that a keep is for. Its token is 0 if there is none.
+// renewed returns the grant that a keep or a finish is for. Its token is 0 if there is none.
 func (sh *shard) renewed(r *request) locktable.Holder {
-	if r.op == protocol.OpKeep {
+	if r.op == protocol.OpKeep || r.op == protocol.OpFinish {
 		for _, h := range sh.admit.Table.Holders([]byte(r.key), math.MaxInt) {
 			if h.Token == r.token {
 				return h
@@ -83,5 +86,22 @@ func (p *process) checkRenewal(r *request, before locktable.Holder, lease time.D
 	most := locktable.Time(p.rules.rules[r.session.c.account].maxHold)
 	if most > 0 && p.Now()+locktable.Time(lease) > max(before.Since+most, before.Until) {
 		p.s.fail("n%d renews %d beyond max-hold", p.n.id, r.token)
+	}
+}
+
+// checkRecordLease is called after a finish has succeeded, with the grant as it was before. No account of the
+// simulator has a max-lease.
+func (p *process) checkRecordLease(r *request, before locktable.Holder, lease time.Duration) {
+	most := p.n.maxLease() + p.n.maxLease()/12
+	switch {
+	case r.lease <= most:
+	case p.member.Version() < versions.LongRecords:
+		if lease > max(most, time.Duration(before.Until-p.Now())) {
+			p.s.fail("n%d makes %d a record of %v, which an older node would cut", p.n.id, r.token, lease)
+		}
+	case lease < min(r.lease, locktable.MaxRecord).Truncate(time.Millisecond):
+		p.s.fail("n%d cuts the record %d from %v to %v", p.n.id, r.token, r.lease, lease)
+	default:
+		p.s.count("records beyond max-lease")
 	}
 }

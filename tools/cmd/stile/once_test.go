@@ -35,10 +35,22 @@ func TestOnce(t *testing.T) {
 	run(t, n.env(), "once", "often", "--every", "day", "--zone", "Europe/Madrid", "-c", "echo again").want(t, 0, "again")
 }
 
+func TestOnceWithALongPeriod(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"async", "sync", "quorum"} {
+		n := startNode(t, "--replication", mode)
+		for _, period := range []string{"week", "month", "8928h"} {
+			run(t, n.env(), "once", period, "--every", period, "-c", "echo done").want(t, 0, "done")
+		}
+		run(t, n.env(), "once", "8928h", "--every", "8928h", "-E", "9", "true").want(t, 9)
+		run(t, n.env(), "once", "rare", "--every", "8929h", "true").want(t, 125, "8928h0m0s at most")
+	}
+}
+
 // The next that asks runs what has failed, was killed, or could not be started.
 func TestOnceFails(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--max-lease", "24h")
+	n := startNode(t, "--max-cluster-version", "4") // so that --max-lease limits the period
 	noProgram := filepath.Join(t.TempDir(), "script")
 	if err := os.WriteFile(noProgram, []byte("#!/does/not/exist\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -52,7 +64,7 @@ func TestOnceFails(t *testing.T) {
 		{128 + 9, []string{"-c", "kill -9 $$"}, ""},
 		{124, []string{"--max-hold", "50ms", "--", "sleep", "60"}, "--max-hold"},
 		{127, []string{"--", noProgram}, "can't start"},
-		{125, []string{"--every", "week", "--zone", zoneBeforeSunday(), "--", "true"}, "--max-lease or the account's max-lease to 168h"},
+		{125, []string{"--every", "week", "--zone", zoneBeforeSunday(), "--", "true"}, "the servers' --max-lease to 168h"},
 		{125, []string{"--every", "25h", "--", "true"}, "24h0m0s at most"},
 		{125, []string{"--every", "daily", "--", "true"}, "day"},
 		{125, nil, "no command"},

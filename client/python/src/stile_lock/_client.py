@@ -822,8 +822,9 @@ class Client(BaseClient):
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
             zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.
 
-        Raises the errors of acquire and of work. Raises ValueError if the rest of the period exceeds the servers'
-        --max-lease (24 hours by default), or if the key has the record of a longer period.
+        Raises the errors of acquire and of work. Raises ValueError if the rest of the period exceeds 372 days or
+        the account's max-lease, or if the key has the record of a longer period. With a share, and below cluster
+        version 5, the servers' --max-lease limits the period too.
 
         The record is sent until it is confirmed or the lease ends. If that fails, or the lock is lost, the error is
         usually LeaseLost, and says "the job ran, but that is not recorded": another machine may repeat the work. Work

@@ -96,7 +96,7 @@ fn watch_follows_a_lock_that_is_passed_on() -> Result<()> {
 
 #[test]
 fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
-    let node = Node::start_in(Dir::new(), "--max-lease 744h");
+    let node = Node::start();
     let once = |node: &Node| {
         node.client()
             .acquire("report")
@@ -106,7 +106,7 @@ fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
     let Outcome::Skipped(record) = once(&node)? else { panic!("not skipped") };
     assert!(record.by.starts_with("live-") && record.at < record.until, "{record:?}");
 
-    let too_long = node.client().acquire("rare").run_once(HOUR * 745, |_| Result::<()>::Ok(()));
+    let too_long = node.client().acquire("rare").run_once(HOUR * 8929, |_| Result::<()>::Ok(()));
     assert_eq!(too_long.unwrap_err().kind(), ErrorKind::InvalidInput);
     Ok(())
 }

@@ -7,6 +7,9 @@ import type { ShortenedLeases } from "./shortened.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
+/** The settings that limit a record. */
+export const RECORD_LIMITS = "the account's max-lease or, below cluster version 5, the servers' --max-lease";
+
 /** What a keep needs of the machine. */
 export interface KeepHost extends CallHost {
 	readonly keeps: Set<Keep>;

@@ -1,11 +1,9 @@
 package admit
 
 import (
-	"bytes"
 	"cmp"
 	"time"
 
-	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/core/accounts"
 	"github.com/stile-lock/stile/server/internal/core/locktable"
 )
@@ -20,19 +18,13 @@ func (n *Node) leaseOf(r *Request, rules *accounts.Rules) time.Duration {
 		return r.Lease
 	}
 	most := rules.MaxLease
-	if rules.MaxHold > 0 && !r.checksMaximum() {
+	if rules.MaxHold > 0 && !locktable.ChecksMaximum(r.Key, r.Share) { // max-hold does not limit a record
 		most = min(cmp.Or(most, rules.MaxHold), rules.MaxHold)
 	}
 	if most == 0 {
 		return r.Lease
 	}
 	return min(cmp.Or(r.Lease, n.DefaultLease), most.Truncate(time.Millisecond))
-}
-
-// checksMaximum reports whether `once` asks how long its record may last (SPEC.md 13.23). max-hold does not
-// limit a record, so it must not lower that answer.
-func (r *Request) checksMaximum() bool {
-	return r.Share == protocol.AnyShare && bytes.HasSuffix(r.Key, []byte("#max"))
 }
 
 // keeperOf returns who renews a lease by this request, with the limits of its account.

@@ -119,7 +119,7 @@ func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *r
 		return 0
 	}
 	waited := time.Duration(s.now - p.since)
-	s.setGrant(lock, token, session, s.leaseFor(p.lease), 0, waited, t, id)
+	s.setGrant(lock, token, session, s.leaseFor(lock, t.share, p.lease), 0, waited, t, id)
 	if u := s.usage.add(t.owner, 0, 0); u != nil {
 		u.Grants, u.Waited = u.Grants+1, u.Waited+waited
 	}

@@ -38,7 +38,7 @@ func (s *Shard) Keep(now Time, k Keeper, key []byte, token uint64, lease time.Du
 	if g == nil || g.isRecord() || g.isSoftBroken() {
 		return 0, false
 	}
-	limit := s.now + Time(s.maxLeaseOf(k))
+	limit := s.now + Time(k.limited(s.cfg.MaxLease))
 	if k.MaxHold > 0 {
 		limit = min(limit, g.since+Time(k.MaxHold))
 	}
@@ -56,11 +56,12 @@ func (s *Shard) Keep(now Time, k Keeper, key []byte, token uint64, lease time.Du
 	return lease, true
 }
 
-func (s *Shard) maxLeaseOf(k Keeper) time.Duration {
+// limited lowers a maximum of the node to the max-lease of the account.
+func (k Keeper) limited(most time.Duration) time.Duration {
 	if k.MaxLease == 0 {
-		return s.cfg.MaxLease
+		return most
 	}
-	return min(k.MaxLease, s.cfg.MaxLease)
+	return min(k.MaxLease, most)
 }
 
 // renewedDeadline returns the deadline that a keep or a finish gets. Only the length that it asks for
@@ -76,11 +77,17 @@ func (s *Shard) renewedDeadline(g *grant, asked time.Duration, limit Time) Time 
 }
 
 // leaseFor returns the lease that an acquire gets.
-func (s *Shard) leaseFor(asked time.Duration) time.Duration {
+func (s *Shard) leaseFor(lock *lockState, share uint16, asked time.Duration) time.Duration {
 	if asked == 0 {
 		asked = s.cfg.DefaultLease
 	}
-	return min(asked, s.cfg.MaxLease)
+	if asked <= s.cfg.MaxLease {
+		return asked
+	}
+	if ChecksMaximum(s.key(lock), share) {
+		return min(asked, s.maxRecord())
+	}
+	return s.cfg.MaxLease
 }
 
 // Advance ends waits and leases whose deadline has passed, at most `most` of them, replies to as

@@ -3,6 +3,8 @@ package locktable
 import (
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 func TestLateRequestsOfItsHolderLeaveARecordAlone(t *testing.T) {
@@ -52,4 +54,38 @@ func TestARecordHasTheMaxLeaseOfItsAccountAndNoMaxHold(t *testing.T) {
 	x.take(Acquire{Session: 1})
 	x.Finish(x.at(), Keeper{MaxLease: 12 * time.Minute, MaxHold: time.Minute}, keyK, 1, time.Hour, "done")
 	x.wantLeft(13 * time.Minute)
+}
+
+func TestTheMaximumOfARecord(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, test := range map[string]struct {
+		isLong              bool
+		ofNode, ofAccount   time.Duration
+		ofRecord, ofChecker time.Duration
+	}{
+		"before long records":              {false, day, 0, 26 * time.Hour, day},
+		"by default":                       {true, day, 0, 403 * day, MaxRecord},
+		"with the max-lease of an account": {true, day, 12 * day, 13 * day, MaxRecord}, // package admit limits the acquire
+		"with a max-lease of years":        {true, 1200 * day, 0, 1300 * day, 1200 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := roomy()
+			cfg.MaxLease = test.ofNode
+			cfg.HasLongRecords = func() bool { return test.isLong }
+			s := New(cfg)
+			acquire := func(key string, share uint16) Effect {
+				s.Acquire(0, &Acquire{Session: 1, Key: []byte(key), Share: share, Lease: protocol.MaxSeconds}, Refusals{})
+				return s.Effects()[0]
+			}
+			wantEqual(t, "the lease of the check", acquire("k#max", protocol.AnyShare).Lease, test.ofChecker)
+			wantEqual(t, "the lease of the check for a share", acquire("k#hold", protocol.AnyShare).Lease, test.ofNode)
+			wantEqual(t, "the lease of a lock", acquire("lock#max", 0).Lease, test.ofNode)
+			token := acquire("k", 0).Token
+			kept, _ := s.Keep(0, Keeper{Session: 1}, keyK, token, protocol.MaxSeconds)
+			wantEqual(t, "the lease of a keep", kept, test.ofNode)
+			_, _ = s.Keep(0, Keeper{Session: 1}, keyK, token, time.Minute)
+			recorded, _ := s.Finish(0, Keeper{Session: 1, MaxLease: test.ofAccount}, keyK, token, protocol.MaxSeconds, "done")
+			wantEqual(t, "the lease of the record", recorded, test.ofRecord)
+		})
+	}
 }

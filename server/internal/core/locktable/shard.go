@@ -22,6 +22,9 @@ type Config struct {
 	DefaultLease time.Duration // for a lease of 0
 	MaxLease     time.Duration // limits what a client may ask for
 
+	// HasLongRecords reports whether a record may last for [MaxRecord], whatever MaxLease is. If it is nil, no record may.
+	HasLongRecords func() bool
+
 	// ReattachGrace is how long a waiter with a nonce stays in the queue after its
 	// connection dropped.
 	ReattachGrace time.Duration

@@ -14,6 +14,9 @@ const (
 	// node gives none of their space back.
 	GuardedTable = 5
 
+	// LongRecords is the version from which the max-lease of a node does not limit the record of a job.
+	LongRecords = 5
+
 	// Newest is the highest version that this release can read and write.
 	Newest = 5
 )

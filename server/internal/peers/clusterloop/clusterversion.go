@@ -11,7 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
 )
 
-// passOnVersion makes the member's cluster version known to peers, and marks the state
+// passOnVersion makes the member's cluster version known to the node and its peers, and marks the state
 // directory with it. Only the loop calls it.
 func (l *Loop) passOnVersion() {
 	version := l.member.Version()
@@ -19,6 +19,7 @@ func (l *Loop) passOnVersion() {
 		return
 	}
 	l.version.Store(int32(version))
+	l.node.SetVersion(version)
 	if !l.cfg.Store.RaiseVersion(version) {
 		return
 	}

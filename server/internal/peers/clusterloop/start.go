@@ -57,6 +57,8 @@ type Node interface {
 	Passed(at time.Duration)
 	// SetCutOff tells whether the active node is out of reach.
 	SetCutOff(cutOff bool)
+	// SetVersion tells the cluster version.
+	SetVersion(version int)
 	// SetSplit tells whether another node may be active beside this one.
 	SetSplit(split bool)
 	// SetDiskFull tells whether new locks are refused for lack of disk space. filler names what fills the disk, or is empty.

@@ -69,6 +69,7 @@ func (n *emptyNode) Written(uint64)                          {}
 func (n *emptyNode) Abandon()                                {}
 func (n *emptyNode) Reset()                                  {}
 func (n *emptyNode) SetCutOff(bool)                          {}
+func (n *emptyNode) SetVersion(int)                          {}
 func (n *emptyNode) SetDiskFull(bool, string)                {}
 func (n *emptyNode) SetSplit(bool)                           {}
 func (n *emptyNode) Passed(at time.Duration)                 { n.passed.Store(int64(at)) }

@@ -44,7 +44,7 @@ type Config struct {
 	ListenForward string `placeholder:"HOST:PORT" help:"Address of the forwarding listener, for use behind a load balancer or a Kubernetes Service. On this address, a standby forwards connections to the active node instead of redirecting clients. It uses the same secret and TLS settings as --listen. Default: none."`
 
 	DefaultLease  time.Duration `default:"30s" help:"Lease (TTL) that a lock gets if the client requests a lease of 0. Default: ${default}."`
-	MaxLease      time.Duration `default:"24h" help:"Longest lease that the node grants. Must be at least 1m. Default: ${default}."`
+	MaxLease      time.Duration `default:"24h" help:"Longest lease that the node grants. The record of a job may be longer. Must be at least 1m. Default: ${default}."`
 	ReattachGrace time.Duration `default:"1s" help:"How long a waiting client keeps its place in the queue after losing its connection. This applies to clients that send a nonce (a request id), as the official clients do. Default: ${default}."`
 	StopTimeout   time.Duration `default:"10s" help:"How long a graceful shutdown may take before the node closes its connections. Default: ${default}."`
 	HelloTimeout  time.Duration `default:"1m" help:"How long a new connection may take to send the secret, if a secret is required. Must be at least 1m. Default: ${default}."`

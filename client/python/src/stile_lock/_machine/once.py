@@ -18,7 +18,7 @@ from .delivery import DELIVER_FOR, RESEND, Delivery
 from .keep import Keep
 from .periods import CLOCKS_DIFFER, length_of, longest_record, period_end
 from .query import Look
-from .record import Finish
+from .record import RECORD_LIMITS, Finish
 from .route import RETRY_FOR
 from .script import Script, ScriptHost, Steps
 from .second_try import OWN_RELEASE
@@ -30,6 +30,7 @@ FAR_OFF = 30.0  # a record whose clock differs by more is reported
 MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
+SHARE_LIMITS = "their --max-lease or the account's max-lease and max-hold"
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
 
@@ -224,13 +225,13 @@ class OnceCall(Script):
                     raise
 
     def _check_maximum(self) -> Steps:
-        """Acquiring a key reveals the servers' longest lease. With the job's key, a crash would leave that held."""
+        """Acquiring a key reveals the servers' maximum. With the job's key, a crash would leave that held."""
         needed = self._until - self._wall
         needed = min(needed, length_of(self._period) if isinstance(self._period, str) else self._period)
         if needed <= GUARANTEED_LEASE:
             return
         # A share leaves no record, so the account's max-hold applies, from which #max is exempt.
-        suffix, limits = (b"#max", "max-lease") if self._share == 1 else (b"#hold", "max-lease and max-hold")
+        suffix, limits = (b"#max", RECORD_LIMITS) if self._share == 1 else (b"#hold", SHARE_LIMITS)
         asked, key, ms = self._now, self._key[: 255 - len(suffix)] + suffix, wire.milliseconds(needed)
         try:
             yield (probe := InternalAcquire(self.machine, key, 0, ms, share=0))
@@ -242,7 +243,7 @@ class OnceCall(Script):
         if probe.grant.lease + self._now - asked < needed - 0.001:
             raise ValueError(
                 f"the period needs a lease of {needed:.0f} s, but the servers let a key be held for "
-                f"{probe.grant.lease:.0f} s at most: raise their --max-lease or the account's {limits}"
+                f"{probe.grant.lease:.0f} s at most: raise {limits}"
             )
 
     def finish(self, wall: float, now: float) -> Keep | None:

@@ -6,6 +6,8 @@ from . import wire
 from .conn import Conn, Request
 from .keep import Keep, Kept
 
+RECORD_LIMITS = "the account's max-lease or, below cluster version 5, the servers' --max-lease"
+
 
 class Finish(Keep):
     """Turns the grant into a record that lasts until a given time (SPEC.md 4.8)."""

@@ -7,6 +7,10 @@ use super::{Grant, released};
 use crate::error::{Error, ErrorKind};
 use crate::machine::{Id, Machine, Time};
 
+/// The settings that limit a record.
+pub(crate) const RECORD_LIMITS: &str =
+    "the account's max-lease or, below cluster version 5, the servers' --max-lease";
+
 /// What a finish leaves behind (SPEC.md 13.23).
 pub(super) struct Record {
     pub value: Vec<u8>,

@@ -14,8 +14,9 @@ import java.time.temporal.TemporalAdjusters;
  * aligned to the clock: {@link #minutes}, {@link #hour}, {@link #day}, {@link #week} or {@link
  * #month}. A call in the last 5 seconds of such a period counts for the next one.
  *
- * <p>The servers' {@code --max-lease} must cover the period: 24 hours for a day, 168 for a week,
- * 744 for a month.
+ * <p>A period can be up to 372 days long. If the account has a {@code max-lease}, that must cover
+ * the period: 24 hours for a day, 168 for a week, 744 for a month. With a share, and below cluster
+ * version 5, so must the servers' {@code --max-lease}.
  */
 public final class Every {
   final Period period;

@@ -726,9 +726,8 @@ public final class Stile implements AutoCloseable {
    * <p>Servers that lose their locks, as in split brain, let the work run again. Work that must
    * never happen twice needs the fencing token.
    *
-   * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
-   *     default 24 hours, or if the key has the record of a longer period; the work has not run
-   *     then
+   * @throws IllegalArgumentException if the period is {@linkplain Every too long}, or if the key
+   *     has the record of a longer period; the work has not run then
    * @throws StileException as {@link #callLocked} does; another machine may then repeat the work.
    *     If the work has succeeded, the message begins with "the job ran, but that is not recorded".
    *     The call sends the record until the lock's lease ends.

@@ -140,7 +140,7 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void onceRefusesAPeriodThatTheServerWouldShorten() {
-    assertThatThrownBy(() -> locks.runOnce("job", Every.of(Duration.ofDays(7)), runs::add))
+    assertThatThrownBy(() -> locks.runOnce("job", Every.of(Duration.ofDays(373)), runs::add))
         .hasMessageContaining("--max-lease");
     assertThat(runs).isEmpty();
     awaitFree("job");

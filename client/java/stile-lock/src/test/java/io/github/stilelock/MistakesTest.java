@@ -34,7 +34,7 @@ class MistakesTest extends WithServer {
   void shortenedLeaseIsLoggedOnceAndForTenLengths() throws Exception {
     try (Stile client = connect(node.addresses())) {
       client.acquire("door", DEFAULTS.withLease(Duration.ofDays(1))).release();
-      assertThatThrownBy(() -> client.runOnce("job", Every.of(Duration.ofDays(3)), lock -> {}))
+      assertThatThrownBy(() -> client.runOnce("job", Every.of(Duration.ofDays(373)), lock -> {}))
           .hasMessageContaining("max-lease");
       for (int i = 0; i < 2; i++) {
         client.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(300_000))).release();

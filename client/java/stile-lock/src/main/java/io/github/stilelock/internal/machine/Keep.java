@@ -17,6 +17,10 @@ public final class Keep extends FollowUp {
     FINAL
   }
 
+  /** The settings that limit a record. */
+  static final String RECORD_LIMITS =
+      "the account's max-lease or, below cluster version 5, the servers' --max-lease";
+
   final Purpose purpose;
 
   /** The value with which a final keep turns the grant into a record (SPEC.md 4.8), or "". */

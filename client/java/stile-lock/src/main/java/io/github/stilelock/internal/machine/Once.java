@@ -244,11 +244,13 @@ public final class Once {
     Grant granted = probe;
     executor.accept(now -> Release.inBackground(granted, now));
     if (probe.leaseMillis() + Duration.between(start, host.now()).toMillis() + 2 < needed) {
+      String limits =
+          records
+              ? Keep.RECORD_LIMITS
+              : "their --max-lease or the account's max-lease and max-hold";
       throw new IllegalArgumentException(
-          ("period is %s, but the servers grant at most %s:"
-                  + " raise their --max-lease or the account's max-lease"
-                  + (records ? "" : " and max-hold"))
-              .formatted(period.longest(), Duration.ofMillis(probe.leaseMillis())));
+          "period is %s, but the servers grant at most %s: raise %s"
+              .formatted(period.longest(), Duration.ofMillis(probe.leaseMillis()), limits));
     }
   }
 
