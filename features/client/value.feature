@@ -252,6 +252,14 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
       And each server serves each F
       Then Ann is told of ran
 
+    @C-13.23-short-record @value @should
+    Scenario: A record that ends long before its period is reported, and not released
+      Given each server answers each F with "F KEY 101 20"
+      And the client is connected to servers 1 and 2
+      When Ann runs door once per 60 s
+      Then Ann's job ends with unsupported
+      And no server receives "R door *" for 0.3 s
+
     @C-13.23-maximum @value @must
     Scenario: The longest lease is checked as a reader, on a key with the job's prefix
       Given the client is connected to servers 1 and 2

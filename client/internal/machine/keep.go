@@ -260,7 +260,7 @@ func (k *keep) answered(r *request, ans *answer) {
 	}
 	switch {
 	case ans.Op == protocol.OpFinish:
-		k.end(nil, Happened)
+		k.end(k.record.checkLease(m.now, ans.Lease), Happened)
 	case ans.isError(protocol.CodeNotHeld), ans.Op == protocol.OpWho && !showsGrant(ans, g.token):
 		g.revoke(ErrLeaseLost)
 		k.end(ErrLeaseLost, DidNotHappen)

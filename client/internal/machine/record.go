@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -8,6 +10,9 @@ import (
 
 // RecordLimits names the settings that limit a record.
 const RecordLimits = "the account's max-lease or, below cluster version 5, the servers' --max-lease"
+
+// recordMayLack is how much earlier than its period a record may end. The machines' clocks may differ by as much.
+const recordMayLack = 5 * time.Second
 
 // record is what an F leaves on a key when a job is done (SPEC.md 13.23).
 type record struct {
@@ -20,6 +25,15 @@ type record struct {
 func (r *record) appendRequest(out []byte, g *Grant) []byte {
 	left := max(RoundUp(r.until-g.m.now), time.Millisecond)
 	return protocol.AppendFinish(out, []byte(g.key), g.token, left, r.value)
+}
+
+// checkLease returns an error if the lease in the answer to the F is too short for the period.
+func (r *record) checkLease(now Time, lease time.Duration) error {
+	early := r.until - now - lease
+	if early <= recordMayLack {
+		return nil
+	}
+	return fmt.Errorf("%w: the server ends the record %v before the period: raise %s", errors.ErrUnsupported, early.Round(time.Second), RecordLimits)
 }
 
 // EndJob takes note that the job of a lock is done, so that its MaxHold and its renewal end. It reports whether the

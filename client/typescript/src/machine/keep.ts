@@ -9,6 +9,7 @@ import * as wire from "./wire.js";
 
 /** The settings that limit a record. */
 export const RECORD_LIMITS = "the account's max-lease or, below cluster version 5, the servers' --max-lease";
+const RECORD_MAY_LACK = 5000; // the machines' clocks may differ by as much
 
 /** What a keep needs of the machine. */
 export interface KeepHost extends CallHost {
@@ -153,7 +154,7 @@ export class Keep extends Call<KeepHost> implements Owner {
 			this.request = undefined;
 		}
 		if (answer.op === "F") {
-			this.finish(now);
+			this.finish(now, this.checkRecord(answer.leaseMs, now));
 		} else if (this.onlyVerifies && answer.op === request.op) {
 			this.verified(request, answer, now);
 		} else if (answer.op === "K") {
@@ -184,6 +185,16 @@ export class Keep extends Call<KeepHost> implements Owner {
 		} else {
 			this.finish(now, refused(answer, this.grant.name, this.answerLost));
 		}
+	}
+
+	/** Returns an error if the lease in the answer to the F is too short for the period. */
+	private checkRecord(leaseMs: number, now: number): StileError | undefined {
+		const earlyMs = (this.endsAt ?? now) - now - leaseMs;
+		if (earlyMs <= RECORD_MAY_LACK) {
+			return undefined;
+		}
+		const problem = `the server ends the record ${Math.round(earlyMs / 1000)} s before the period`;
+		return new UnsupportedError(`${this.grant.name}: ${problem}: raise ${RECORD_LIMITS}`, true);
 	}
 
 	private verified(request: Request, { token, leaseMs, holders }: wire.Answer, now: number): void {

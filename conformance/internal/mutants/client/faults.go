@@ -212,6 +212,7 @@ type Faults struct {
 	RecordOnce          bool // never resends an F
 	RecordReleased      bool // if its F is refused
 	MaximumUnchecked    bool
+	RecordUnchecked     bool // whatever the lease in the answer to its F
 	OnceNeedsValue      bool
 	RecordReleasedEarly bool // before its until
 	PeriodOfTheCall     bool // not computed anew with the key

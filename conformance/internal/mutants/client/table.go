@@ -186,6 +186,7 @@ var Mutants = []Mutant{
 	{Name: "record-sent-once", Clause: "13.23", Faults: Faults{RecordOnce: true}, Fails: []string{"C-13.23-sent-again"}},
 	{Name: "record-released", Clause: "13.23", Faults: Faults{RecordReleased: true}, Fails: []string{"C-13.23-sent-again"}},
 	{Name: "maximum-unchecked", Clause: "13.23", Faults: Faults{MaximumUnchecked: true}, Fails: []string{"C-13.23-maximum"}},
+	{Name: "record-unchecked", Clause: "13.23", Faults: Faults{RecordUnchecked: true}, Fails: []string{"C-13.23-short-record"}},
 	{Name: "once-needs-value", Clause: "13.23", Faults: Faults{OnceNeedsValue: true}, Fails: []string{"C-13.23-old-servers"}},
 	{Name: "keeps-later-keys", Clause: "13.21", Faults: Faults{KeepsLaterKeys: true}, Fails: []string{"C-13.21-nothing-later"}},
 	{Name: "never-fast", Clause: "13.24", Faults: Faults{NeverFast: true}, Fails: []string{"C-13.24-no-wait"}},

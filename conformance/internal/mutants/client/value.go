@@ -257,9 +257,13 @@ func (c *Client) runJob(ctx context.Context, l *lock, until time.Time, exact, fa
 	l.released = true
 	c.mu.Unlock()
 	value := fmt.Sprintf("once until=%s at=%s by=%s", until.UTC().Format(recordTime), time.Now().UTC().Format(recordTime), plainName)
-	_, f := c.ask(ctx, fmt.Sprintf("F %s %s %s =%s", l.key, l.token, text(left), protocol.AppendEscaped(nil, value)))
+	x, f := c.ask(ctx, fmt.Sprintf("F %s %s %s =%s", l.key, l.token, text(left), protocol.AppendEscaped(nil, value)))
 	if f != nil && c.f.RecordReleased {
 		_ = l.release(ctx)
+	}
+	isShort := x.field(0) == "F" && duration(x.field(3)) < time.Until(until)-5*time.Second
+	if isShort && !c.f.RecordUnchecked {
+		return fail("unsupported", "yes", "the job ran, but that is not recorded")
 	}
 	return f
 }

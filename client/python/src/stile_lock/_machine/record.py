@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from .._errors import Unsupported
 from . import wire
 from .conn import Conn, Request
 from .keep import Keep, Kept
+from .periods import CLOCKS_DIFFER
 
 RECORD_LIMITS = "the account's max-lease or, below cluster version 5, the servers' --max-lease"
 
@@ -28,4 +30,9 @@ class Finish(Keep):
         self._request = conn.send(self.op, grant.key, line, self, now, grant.token)
 
     def _kept(self, request: Request, lease: float, now: float) -> None:
-        self.end(None)
+        early = self._ends - now - lease
+        if early <= CLOCKS_DIFFER:
+            self.end(None)
+            return
+        text = f"the server ends the record {early:.0f} s before the period: raise {RECORD_LIMITS}"
+        self.end(Unsupported(text, may_have_happened=True))

@@ -119,7 +119,10 @@ impl Grant {
         keep.unanswered.remove(index);
         let conn = request.position.conn;
         match *reply {
-            Reply::Kept { .. } if keep.record.is_some() => self.finish_keep(Ok(()), m),
+            Reply::Kept { lease, .. } if let Some(record) = &keep.record => {
+                let result = record.check_lease(m.now, lease);
+                self.finish_keep(result, m);
+            }
             Reply::Kept { token, lease } => {
                 let end = count(request.sent, lease.min(self.shortest_unanswered));
                 self.confirmed_at = m.now;

@@ -4,17 +4,33 @@ use std::time::Duration;
 
 use super::keep::Keep;
 use super::{Grant, released};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Result};
 use crate::machine::{Id, Machine, Time};
 
 /// The settings that limit a record.
 pub(crate) const RECORD_LIMITS: &str =
     "the account's max-lease or, below cluster version 5, the servers' --max-lease";
+/// A record may end so much before its period, as the machines' clocks may differ by as much.
+const MAY_LACK: Duration = Duration::from_secs(5);
 
 /// What a finish leaves behind (SPEC.md 13.23).
 pub(super) struct Record {
     pub value: Vec<u8>,
     pub until: Time,
+}
+
+impl Record {
+    /// Fails if the lease in the answer to the finish is too short for the period.
+    pub fn check_lease(&self, now: Time, lease: Duration) -> Result<()> {
+        let early = self.until.saturating_sub(now + lease);
+        if early <= MAY_LACK {
+            return Ok(());
+        }
+        let problem = format!(
+            "the server ends the record {early:.0?} before the period: raise {RECORD_LIMITS}"
+        );
+        Err(Error::new(ErrorKind::Unsupported, problem))
+    }
 }
 
 impl Machine {

@@ -21,6 +21,9 @@ public final class Keep extends FollowUp {
   static final String RECORD_LIMITS =
       "the account's max-lease or, below cluster version 5, the servers' --max-lease";
 
+  /** A record may end so much before its period, as the machines' clocks may differ by as much. */
+  private static final long RECORD_MAY_LACK_MILLIS = 5000;
+
   final Purpose purpose;
 
   /** The value with which a final keep turns the grant into a record (SPEC.md 4.8), or "". */
@@ -138,13 +141,25 @@ public final class Keep extends FollowUp {
     if (latest) {
       pending = null;
     }
-    if (answer.op() == 'K' || answer.op() == 'F') {
+    if (answer.op() == 'F' && millisTooShort(answer, now) > RECORD_MAY_LACK_MILLIS) {
+      grant.keepFailed(this, shortRecord(millisTooShort(answer, now)), now);
+    } else if (answer.op() == 'K' || answer.op() == 'F') {
       grant.kept(this, request, answer.leaseMillis(), now);
     } else if (answer.op() == 'W' && !isDone()) {
       Renewal.checked(grant, this, request, answer, now);
     } else if (latest && !isDone()) {
       notKept(request, answer, now);
     }
+  }
+
+  /** Returns how long before its period a record ends. */
+  private long millisTooShort(Answer answer, long now) {
+    return (endsAt - now) / Timers.MILLISECOND - answer.leaseMillis();
+  }
+
+  private UnsupportedException shortRecord(long millis) {
+    String text = "%s: the server ends it %d s before the period: raise %s";
+    return new UnsupportedException(text.formatted(this, millis / 1000, RECORD_LIMITS), true);
   }
 
   private void notKept(Pending request, Answer answer, long now) {
