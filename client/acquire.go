@@ -11,7 +11,8 @@ import (
 // Acquire waits until the caller holds key and returns the lock.
 //
 // Without [Lease], the client renews the lease by default. That ends with a call of [Lock.Keep] or [Lock.Renew].
-// It also ends, with a warning, when the garbage collector finds that nothing refers to the Lock.
+// It also ends, with a warning, when the garbage collector finds that nothing refers to the Lock,
+// unless [Lock.Context] was called.
 // With Lease, the client renews only if [Renewed] is among the options. [Client.Do] always renews.
 //
 // See also [Wait], [Lease], [Share], [Shared], [Value], [MaxHold] and [AwaitAnswer]; ctx ends the call at once.

@@ -22,6 +22,8 @@ type Locks struct {
 	locks  []*Lock          // of the grants, as the program gets them
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+
+	isContextTaken atomic.Bool // so that a loop that calls Context doesn't visit every lock each time
 }
 
 // AcquireAll acquires 1 to 1,000 keys, all or none. Keys that are free cost one round trip
@@ -125,8 +127,16 @@ func (ls *Locks) Lock(key string) *Lock {
 	return ls.locks[i]
 }
 
-// Context returns a context that ends when that of any lock does, with its cause.
-func (ls *Locks) Context() context.Context { return ls.ctx }
+// Context returns a context that ends when that of any lock does, with its cause. Like
+// [Lock.Context], it keeps the default renewal going even if nothing refers to the locks.
+func (ls *Locks) Context() context.Context {
+	if !ls.isContextTaken.Swap(true) {
+		for _, l := range ls.locks {
+			l.handle.isContextTaken.Store(true)
+		}
+	}
+	return ls.ctx
+}
 
 // Expires returns when the first of the leases ends.
 func (ls *Locks) Expires() time.Time {

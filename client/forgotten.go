@@ -16,6 +16,8 @@ import (
 type handle struct {
 	strong atomic.Pointer[Lock]
 	weak   weak.Pointer[Lock] // it is used only within a step
+
+	isContextTaken atomic.Bool // see isForgotten
 }
 
 // handedOut returns the Lock for the caller of an acquire. l may be nil.
@@ -32,8 +34,14 @@ func (l *Lock) handedOut(p *params) *Lock {
 var startCollections = sync.OnceFunc(func() { go runtime.GC() })
 
 // isForgotten is called within the step of each default renewal.
+//
+// Go frees a variable after its last use, so work that only waits for a context refers to no Lock, and may not even refer
+// to the context. A lock whose context the program has taken therefore never counts as forgotten.
 func isForgotten(g *machine.Grant) bool {
 	h := &lockOf(g).handle
+	if h.isContextTaken.Load() {
+		return false
+	}
 	ofProgram := h.strong.Swap(nil)
 	if ofProgram != nil {
 		h.weak = weak.Make(ofProgram)

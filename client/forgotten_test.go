@@ -90,21 +90,45 @@ func TestOnlyAForgottenLockLosesItsDefaultRenewal(t *testing.T) {
 				c := w.client("n0:5625", log.option())
 				l, err := acquire(c)
 				check(t, err)
-				held := l.Context()
-				explicit := w.must(c, "explicit", Renewed()).Context()
+				held := Lock{l.lockState} // the client doesn't count this one as the program's
+				explicit := Lock{w.must(c, "explicit", Renewed()).lockState}
 				passWithCollections()
-				check(t, held.Err())
+				if !time.Now().Before(held.Expires()) {
+					t.Error("the lock has ended while the program refers to it")
+				}
 				runtime.KeepAlive(l)
 
 				passWithCollections()
-				if held.Err() == nil {
+				if held.Context().Err() == nil {
 					t.Error("the forgotten lock is still held")
 				}
-				check(t, explicit.Err())
+				check(t, explicit.Context().Err())
 				log.want(t, 1, "was never released")
 			})
 		})
 	}
+}
+
+func TestWorkThatOnlyHasTheContextKeepsItsLocks(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", obliging)
+		c := w.client("n0:5625")
+		group, err := c.AcquireAll(bg, []string{"a", "b"})
+		check(t, err)
+		ends := map[string]<-chan struct{}{"a lock": w.must(c, "k").Context().Done(), "a group": group.Context().Done()}
+		limited := w.must(c, "limited", Lease(30*time.Second)).Context()
+		passWithCollections()
+		for what, ended := range ends {
+			select {
+			case <-ended:
+				t.Errorf("the context of %s has ended", what)
+			default:
+			}
+		}
+		if limited.Err() == nil {
+			t.Error("a lock with a lease of its own is renewed")
+		}
+	})
 }
 
 func TestKeepDuringADefaultRenewalGetsItsWholeLease(t *testing.T) {

@@ -96,7 +96,10 @@ func (l *Lock) Expires() time.Time {
 // the end of the lease, at [MaxHold], at once when a server says that it is not
 // held, with Release or Detach, and with [Client.Close]. [context.Cause] tells which:
 // [ErrLeaseLost], [ErrReleased], [ErrDetached] or [ErrClosed].
+//
+// After this call, the default renewal of [Client.Acquire] goes on even if nothing refers to the Lock.
 func (l *Lock) Context() context.Context {
+	l.handle.isContextTaken.Store(true)
 	m := l.c.driver.Lock()
 	defer l.c.driver.Unlock()
 	v := l.viewed()
