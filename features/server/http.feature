@@ -40,13 +40,13 @@ Feature: Locks over HTTP
     Scenario Outline: A lock that has ended is gone
       Given Ann holds door
       And Ann releases door
-      When Ann requests "<method> door?token={Ann:door}"
+      When Ann requests "<method> door?<parameters>"
       Then Ann gets 410 with code "not-held"
 
       Examples:
-        | name    | method |
-        | renew   | PUT    |
-        | release | DELETE |
+        | name    | method | parameters               |
+        | renew   | PUT    | token={Ann:door}&lease=5 |
+        | release | DELETE | token={Ann:door}         |
 
     @S-18.1-watch @http @must @needs-value @timed
     Scenario: GET waits for another holder

@@ -122,7 +122,7 @@ func TestAccountsOverHTTP(t *testing.T) {
 	} {
 		token := fmt.Sprint("k?token=", owner.ask(t.Context(), 0, "POST", "k", "").Token)
 		w, got := caller(who[0], who[1]), []int(nil)
-		for _, r := range [][2]string{{"GET", "k"}, {"POST", "k"}, {"PUT", token}, {"DELETE", token}} {
+		for _, r := range [][2]string{{"GET", "k"}, {"POST", "k"}, {"PUT", token + "&lease=30"}, {"DELETE", token}} {
 			got = append(got, w.ask(t.Context(), 0, r[0], r[1], "").Status)
 		}
 		if fmt.Sprint(got) != want {

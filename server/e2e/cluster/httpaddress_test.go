@@ -112,7 +112,7 @@ func TestTheAddressOfAnHTTPCaller(t *testing.T) {
 
 	local := send("203.0.113.1", 1, "POST", "local?lease=600")
 	forwarded := send("2001:db8::2", 2, "POST", "forwarded?lease=600")
-	send("203.0.113.3", 2, "PUT", "forwarded?token=1")
+	send("203.0.113.3", 2, "PUT", "forwarded?lease=30&token=1")
 	waited := make(chan webAnswer, 1)
 	go func() { waited <- send("203.0.113.4", 2, "POST", "local?wait=60") }()
 	until(t, "the holder and the waiter are shown", func() bool { return addresses(t, c.Node(1), "local") == "203.0.113.1 203.0.113.4" })
@@ -133,7 +133,7 @@ func TestTheAddressOfAnHTTPCaller(t *testing.T) {
 			t.Errorf("the audit log lacks %s:\n%s", want, lines)
 		}
 	}
-	send("2001:db8::2", 3, "PUT", fmt.Sprint("forwarded?token=", forwarded.Token))
+	send("2001:db8::2", 3, "PUT", fmt.Sprint("forwarded?lease=30&token=", forwarded.Token))
 	shown := addresses(t, c.Node(2), "forwarded") + addresses(t, c.Node(3), "forwarded")
 	if shown != "2001:db8::2" {
 		t.Errorf("after the failover and a renewal, the holder is shown at %q", shown)

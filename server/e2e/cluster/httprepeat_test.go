@@ -106,7 +106,7 @@ func (w *web) lockOnce(t *testing.T, node int, key, wait string) {
 		return
 	}
 	target := fmt.Sprint(key, "?token=", lock.Token)
-	if a, _ := w.insist(t.Context(), node+1, "PUT", target, ""); a.Status != http.StatusOK {
+	if a, _ := w.insist(t.Context(), node+1, "PUT", target+"&lease=30", ""); a.Status != http.StatusOK {
 		t.Errorf("the PUT of %s gets %+v", key, a)
 	}
 	a, failures := w.insist(t.Context(), node+2, "DELETE", target, "")

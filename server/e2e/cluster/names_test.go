@@ -329,7 +329,7 @@ func (s scene) addLocksOverHTTP(all names) {
 	token := request("a free key", "POST", "web?wait=1&lease=60&share=2&value=v").Token
 	request("a grant", "PUT", "web?lease=60&token="+token)
 	request("a grant", "DELETE", "web?token="+token)
-	request("an ended grant", "PUT", "web?token="+token)
+	request("an ended grant", "PUT", "web?lease=60&token="+token)
 	request("an ended grant", "DELETE", "web?token="+token)
 	request("a held key", "POST", "door")
 	request("a held key", "GET", "door?after=0&wait=1")

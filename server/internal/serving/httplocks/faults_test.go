@@ -317,7 +317,7 @@ func TestAHolderAsksAgainAtALimit(t *testing.T) {
 	run(t, func(w *world) {
 		w.send("POST /v1/locks/k").want("200")
 		w.route("full:1")
-		w.send("PUT /v1/locks/k?token=1").want("429", `"code":"limit"`)
+		w.send("PUT /v1/locks/k?token=1&lease=30").want("429", `"code":"limit"`)
 		release := w.send("DELETE /v1/locks/k?token=1")
 		time.Sleep(time.Second)
 		w.route("other:1")

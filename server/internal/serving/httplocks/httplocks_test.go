@@ -251,7 +251,7 @@ func TestALock(t *testing.T) {
 		waiter.want("200", `{"token":"2","lease":30,"safe_for":44.55,"key":"door"}`)
 		w.send("GET /v1/locks/door?after=2&wait=1").want("200", `"token":"2","lease":29,"holders":1,"value":"é\n"`)
 		w.send("DELETE /v1/locks/door?token=1").want("410", `"code":"not-held"`)
-		w.send("PUT /v1/locks/door?token=1").want("410", `"code":"not-held"`)
+		w.send("PUT /v1/locks/door?token=1&lease=30").want("410", `"code":"not-held"`)
 		for _, status := range []string{"200", "200", "409"} {
 			w.send("POST /v1/locks/permits?share=2&value=%FF").want(status)
 		}
@@ -323,6 +323,7 @@ func TestRefusals(t *testing.T) {
 			"GET /v1/locks/k\nSec-Fetch-Site: cross-site":                       {"403"},
 			"GET /v1/locks/k?wait=5":                                            {"400", "needs after"},
 			"PUT /v1/locks/k":                                                   {"400", "token is missing"},
+			"PUT /v1/locks/k?token=1":                                           {"400", "lease is missing"},
 			"PUT /v1/locks/k?token=0":                                           {"400", "digits"},
 			"PUT /v1/locks/k?token=18446744073709551616":                        {"400", "digits"},
 			"DELETE /v1/locks/k" + asJSON + `{"token": 1}`:                      {"400", "rounded"},
@@ -465,7 +466,7 @@ func TestFailover(t *testing.T) {
 			t.Errorf("the wait ended %v after the failover, want 9s", took)
 		}
 		w.route("dead:1")
-		if took := w.send("PUT /v1/locks/k?token=2").want("503", "retry=1", "no-active"); took > 2100*time.Millisecond {
+		if took := w.send("PUT /v1/locks/k?token=2&lease=30").want("503", "retry=1", "no-active"); took > 2100*time.Millisecond {
 			t.Errorf("the refusal took %v", took)
 		}
 	})

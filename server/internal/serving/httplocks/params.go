@@ -82,9 +82,12 @@ func (p *params) setAll(given url.Values, names []string) error {
 }
 
 func (p *params) checkTogether(names []string) error {
+	isRenewal := slices.Contains(names, "token") && slices.Contains(names, "lease")
 	switch {
 	case slices.Contains(names, "token") && !p.hasToken:
 		return errors.New("token is missing: give the one that POST has returned")
+	case isRenewal && p.lease == 0: // the default would cut a long lease short, and no node knows the length that was granted
+		return errors.New("lease is missing: give the seconds for which to renew, the same as in the POST")
 	case slices.Contains(names, "after") && !p.hasToken && p.wait > 0:
 		return errors.New("wait needs after: the token of the holder that you know of, or 0 to wait until the key has one")
 	case p.polls() && p.idempotencyKey == nil:
@@ -133,7 +136,7 @@ func (p *params) set(name, text string) (want string) {
 	case "lease":
 		p.lease = duration
 		if !(number >= 0.001 && number <= most) {
-			return "seconds, like 30 or 0.5, from 0.001 to 999999999; leave it out for the default"
+			return "seconds, like 30 or 0.5, from 0.001 to 999999999; a POST may leave it out for the default"
 		}
 	case "share":
 		if !(number >= 0 && number <= protocol.MaxShare) || number != math.Trunc(number) {

@@ -82,12 +82,12 @@ func TestHoldersPassTheLimitsOfThePort(t *testing.T) {
 			w.send("POST /v1/locks/k?wait=60")
 		}
 		w.send("POST /v1/locks/other").want("429", "this node has too many requests")
-		w.send("PUT /v1/locks/k?token=1").want("200")
+		w.send("PUT /v1/locks/k?token=1&lease=30").want("200")
 		// Requests that never end take no place from those that wait, or from a renewal.
 		for i := range 200 {
 			w.send([]string{"GET /readyz", "PUT /v1/locks/k", "POST /v1/locks/k", "GET /nothing"}[i%4] + "\nContent-Length: 10")
 		}
-		w.send("PUT /v1/locks/k?token=1").want("200")
+		w.send("PUT /v1/locks/k?token=1&lease=30").want("200")
 		w.wantTable(1, 100)
 		w.crowded = true
 		w.send("DELETE /v1/locks/k?token=1").want("200")
