@@ -5,7 +5,7 @@
 // The rules apply in this order:
 //
 //  1. A request waits at its connection while the node can't know the answer (SPEC.md 12.3).
-//  2. A request for a key that the client's account may not use is refused (10.5).
+//  2. A request for a key that the client's account may not use is refused (10.5). For a watch, this follows rule 3.
 //  3. The node's mode redirects or refuses the request (12.3).
 //  4. A request that would add a holder or a waiter is refused at a quota of its account, and at a
 //     limit of the node. Only the lock table knows whether a request would add one, so it gets the

@@ -8,7 +8,7 @@ import (
 )
 
 // permanentRefusal returns the code of a refusal that every node would give, also later. It is 0 if
-// there is none. It comes before the node's mode, as a redirect or a retry would end in the same answer.
+// there is none. Except for a watch, it comes before the node's mode, as a redirect or a retry would end in the same answer.
 func (s *Shard) permanentRefusal(r *Request, rules *accounts.Rules) protocol.Code {
 	if r.Account != nil && !rules.Allows(r.Key, r.Op == protocol.OpWho) {
 		return protocol.CodeForbidden

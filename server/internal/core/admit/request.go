@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -118,15 +119,15 @@ func (s *Shard) answer(now locktable.Time, r *Request, why reason, kind locktabl
 
 // Watch admits a watch or refuses it; its answer is a sighting of the table. It reports false if the client
 // is to be redirected, as Acquire does.
+//
+// The mode comes before the permissions, so that `forbidden` proves a node that serves. A health check relies on that,
+// because it can't know which keys its account may use (SPEC.md 10.5).
 func (s *Shard) Watch(now locktable.Time, r *Request) (ok bool) {
-	rules := r.rules()
-	code := s.permanentRefusal(r, rules)
-	if code == 0 && s.Mode == contract.Redirect {
+	if s.Mode == contract.Redirect {
 		return false
 	}
-	if code == 0 {
-		code = s.Refusal()
-	}
+	rules := r.rules()
+	code := cmp.Or(s.Refusal(), s.permanentRefusal(r, rules))
 	if code != 0 {
 		s.Table.RefuseWatch(now, r.Session, r.Tag, r.Key, code)
 		return true

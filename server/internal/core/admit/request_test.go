@@ -24,7 +24,7 @@ func (c circumstances) want() string {
 	changes := op != protocol.OpAcquire && op != protocol.OpWho
 	waits := strings.Contains(c.line, "held")
 	switch {
-	case c.forbidden:
+	case c.forbidden && (op != protocol.OpWho || c.mode == contract.Serve):
 		return "forbidden account a has no right"
 	case c.mode == contract.Redirect:
 		return "moved"

@@ -58,8 +58,8 @@ final class HealthConfiguration {
 
   private static Optional<String> problem(
       ObjectProvider<Stile> clients, StileProperties properties) {
-    // An account that may use the registry may ask for this key. Others are refused by any node,
-    // active or not (SPEC.md 5.1).
+    // An account that may use the registry may ask for this key. Others are refused, but only by
+    // an active node (SPEC.md 10.5).
     String key = Stile.keyOf(properties.registry().keyPrefix() + "health");
     return clients.stream().flatMap(client -> problem(client, key).stream()).findFirst();
   }

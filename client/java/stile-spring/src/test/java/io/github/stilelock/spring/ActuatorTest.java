@@ -98,14 +98,21 @@ class ActuatorTest {
   }
 
   @Test
-  void accountWithoutARightToTheKeyIsHealthy(@TempDir Path directory) throws Exception {
+  void accountWithoutARightToTheKeyNeedsAnActiveNodeToo(@TempDir Path directory) throws Exception {
     Path secret = Files.writeString(directory.resolve("secret"), "open-sesame-open-sesame");
     Path accounts =
         Files.writeString(directory.resolve("accounts"), "shop: {secret-file: secret, keys: [a/]}");
-    try (var server = new TestServer("--accounts-file=" + accounts)) {
+    try (var server = new TestServer(3, "--replication=quorum", "--accounts-file=" + accounts)) {
       runner(server)
           .withPropertyValues("stile.secret-file=" + secret)
-          .run(context -> await().atMost(PATIENCE).until(() -> health(context).startsWith("UP")));
+          .run(context -> {
+            await().atMost(PATIENCE).until(() -> health(context).startsWith("UP"));
+            int active = server.active();
+            server.kill((active + 1) % 3);
+            server.kill(active);
+            await().atMost(PATIENCE).until(() -> health(context).startsWith("DOWN"));
+            assertThat(health(context)).startsWith("DOWN");
+          });
     }
   }
 
