@@ -9,6 +9,7 @@ import gc
 import inspect
 import itertools
 import random
+import subprocess
 import sys
 import warnings
 import weakref
@@ -17,6 +18,7 @@ from typing import Any
 
 import celery
 import click
+import huey
 import pytest
 from test_wrappers import decorators, logged
 
@@ -274,6 +276,38 @@ def test_a_lock_above_a_task_of_celery_is_refused() -> None:
     assert app.task(threads.locked("order/{order}")(ship)).name.endswith("ship")
     threads.close()
     asyncio.run(tasks.close())
+
+
+def test_a_lock_above_a_task_of_huey_is_refused(stile_node: str) -> None:
+    queue = huey.MemoryHuey()
+    task, periodic = queue.task()(ship), queue.periodic_task(huey.crontab(), name="periodic")(ship)
+    with stile.Client(stile_node, retry_for=30) as locks:
+        for func, decorate in itertools.product((task, logged(task), periodic), decorators(locks)):
+            with pytest.raises(TypeError, match="above the decorator of huey"):
+                decorate(func)
+
+        @locks.locked("report")
+        def is_held() -> bool:
+            return locks.holder("report") is not None
+
+        queue.task()(is_held)()
+        assert queue.execute(queue.dequeue()) is True
+
+
+HUEY_IN_DJANGO = """
+import django.conf, pytest, stile_lock
+django.conf.settings.configure(HUEY={"name": "shop", "huey_class": "huey.MemoryHuey"})
+from huey.contrib import djhuey
+with stile_lock.Client("127.0.0.1:1") as locks:
+    for register in (djhuey.db_task, djhuey.on_commit_task):
+        with pytest.raises(TypeError, match="above the decorator of huey"):
+            locks.locked("report")(register(name=register.__name__)(lambda: None))
+    locks.locked("report")(djhuey.close_db(lambda: None))
+"""
+
+
+def test_a_lock_above_a_task_of_huey_in_django_is_refused() -> None:
+    subprocess.run([sys.executable, "-c", HUEY_IN_DJANGO], check=True, timeout=60)  # Django's settings are set once
 
 
 def test_a_lock_above_another_decorator_that_registers_the_function_is_reported() -> None:

@@ -389,8 +389,8 @@ class Client(BaseClient):
         is allowed; calls whose texts are equal share a lock. lock() takes its key as it is, so the same lock is
         lock(key_of(f"order/{id}")). A mistake in the template raises ValueError at the decoration. A call raises what
         lock raises, and TypeError if a field is None or an object whose text shows its memory address. Put this
-        decorator below one that registers the function, such as Flask's @app.route. Above Celery's @app.task, it raises
-        TypeError.
+        decorator below one that registers the function, such as Flask's @app.route. Above the decorator of a task of
+        Celery or huey, it raises TypeError.
 
         With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
         a call queues only if wait is given.

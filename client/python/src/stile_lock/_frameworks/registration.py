@@ -10,20 +10,26 @@ import contextlib
 import inspect
 import warnings
 from collections.abc import Callable
+from types import FunctionType
 
 # Their decorators register the function that they get, and return an object in its place.
-_PACKAGES = frozenset(["airflow", "celery", "click", "dramatiq", "huey", "procrastinate", "taskiq"])
+_PACKAGES = frozenset(["airflow", "celery", "click", "dramatiq", "procrastinate", "taskiq"])
 _CELERY_TASKS = frozenset(["celery.app.task", "celery.local"])  # the modules of a task, and of its lazy proxy
 
 
 def check_order(func: Callable[..., object]) -> None:
-    """Refuses a task of Celery, and warns of the results of the other packages."""
+    """Refuses a task of Celery or huey, and warns of the results of the other packages."""
     with contextlib.suppress(ValueError):  # the wrappers form a circle
-        func = func if _package_of(func) else inspect.unwrap(func, stop=_package_of)
+        func = func if _is_registered(func) else inspect.unwrap(func, stop=_is_registered)
     if not _CELERY_TASKS.isdisjoint(_modules_of(func)):
         raise TypeError(
             "the lock stands above the decorator of Celery, so a worker would run the task without the lock: write "
             "@app.task or @shared_task first, and the lock's decorator, such as @locks.locked(...), below it"
+        )
+    if _is_task_of_huey(func):
+        raise TypeError(
+            "the lock stands above the decorator of huey, so a worker would run the task without the lock: write "
+            "huey's decorator, such as @huey.task(), first, and the lock's, such as @locks.locked(...), below it"
         )
     if package := _package_of(func):
         text = (
@@ -31,6 +37,17 @@ def check_order(func: Callable[..., object]) -> None:
             f"a group of commands does not: put the decorator of {package} first, and the lock's decorator below it"
         )
         warnings.warn(text, stacklevel=3)
+
+
+def _is_registered(func: object) -> bool:
+    return _package_of(func) is not None or _is_task_of_huey(func)
+
+
+def _is_task_of_huey(func: object) -> bool:
+    """A call of such a task only puts it into the queue. The task of on_commit_task for Django is a plain function."""
+    if type(func) is FunctionType:
+        return func.__globals__.get("__name__") == "huey.contrib.djhuey" and "call_local" in vars(func)
+    return "huey.api" in _modules_of(func)
 
 
 def _package_of(func: object) -> str | None:
