@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::sync::Arc;
 
-use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use tokio_rustls::rustls::{ClientConfig, Error::InvalidCertificate, RootCertStore};
 
@@ -69,13 +69,9 @@ impl TlsSettings {
 
     fn config(&self) -> Result<ClientConfig> {
         let asking = self.asking;
-        let provider = CryptoProvider::get_default().ok_or_else(|| {
-            let call = "rustls::crypto::aws_lc_rs::default_provider().install_default()";
-            invalid(
-                asking,
-                format!("TLS needs a crypto provider: call {call} at the start of main"),
-            )
-        })?;
+        // The fallback is not installed, so that the program can still install another provider.
+        let provider = CryptoProvider::get_default()
+            .map_or_else(|| Arc::new(aws_lc_rs::default_provider()), Arc::clone);
         let mut roots = RootCertStore::empty();
         let given = self.authorities()?;
         roots.add_parsable_certificates(
@@ -84,7 +80,7 @@ impl TlsSettings {
         if roots.is_empty() {
             return Err(invalid(asking, "found no authority: give a valid one in STILE_TLS_CA"));
         }
-        let config = ClientConfig::builder_with_provider(provider.clone())
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid(asking, error))?
             .with_root_certificates(roots);

@@ -64,9 +64,10 @@ async fn wrong_variable_is_named_and_a_secret_is_not() {
         ("STILE_RETRY_FOR", "10", "with a unit"),
         ("STILE_PLAINTEXT", "maybe", "expected true"),
         ("STILE_TLS", "maybe", "expected true"),
-        // This process has no crypto provider.
-        ("STILE_TLS", "On", if cfg!(feature = "tls") { "install_default" } else { "feature" }),
-        ("STILE_TLS", "1", if cfg!(feature = "tls") { "install_default" } else { "feature" }),
+        #[cfg(not(feature = "tls"))]
+        ("STILE_TLS", "On", "feature"),
+        #[cfg(not(feature = "tls"))]
+        ("STILE_TLS", "1", "feature"),
         ("STILE_TLS_CA", "", "TLS"),
     ] {
         let error =

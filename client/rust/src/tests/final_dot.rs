@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::{env, fs};
 
 use rustls::pki_types::{CertificateDer, pem::PemObject};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use tokio::net::TcpStream;
 
 use crate::driver::reloaded::Reloaded;
@@ -28,8 +28,7 @@ fn start(dir: &Path) -> (TestServer, Tcp) {
 
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(dir.join("cert")).unwrap()).unwrap();
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    let config = ClientConfig::builder_with_provider(ring::default_provider().into())
+    let config = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

@@ -106,12 +106,11 @@ mod with_tls {
     }
 }
 
+#[cfg(not(feature = "tls"))]
 #[tokio::test]
 async fn tls_that_cannot_be_had_is_an_error() {
-    // This process has no crypto provider.
-    let advice = if cfg!(feature = "tls") { "install_default" } else { "feature `tls`" };
     let builder = Client::builder("stiles://hunter2@127.0.0.1:1").plaintext(true);
-    assert_refused(&builder.connect().await.unwrap_err(), ["stiles://", advice]);
+    assert_refused(&builder.connect().await.unwrap_err(), ["stiles://", "feature `tls`"]);
 }
 
 #[tokio::test]

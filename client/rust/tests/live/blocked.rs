@@ -9,7 +9,7 @@ use std::{env, fs, process, thread};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, RootCertStore, SignatureScheme, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, SignatureScheme, crypto::aws_lc_rs};
 use stile_lock::{Builder, Client, ErrorKind, EventKind, Lock, Result};
 use tokio::runtime::Runtime;
 
@@ -305,8 +305,7 @@ fn tls_handshake_that_hangs_does_not_stop_the_client() {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(node.dir.0.join("ca.pem")).unwrap()).unwrap();
     let (sender, calls) = mpsc::channel();
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    let config = ClientConfig::builder_with_provider(ring::default_provider().into())
+    let config = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

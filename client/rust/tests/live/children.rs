@@ -3,6 +3,7 @@
 use std::process::{self, Command};
 use std::{env, fs};
 
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use stile_lock::{Builder, Lock, Result};
 
 use crate::support::{Dir, HOUR, Node, PATIENCE, run};
@@ -11,9 +12,11 @@ use crate::support::{Dir, HOUR, Node, PATIENCE, run};
 #[test]
 #[ignore = "it is a part of other tests"]
 fn program() -> Result<()> {
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    rustls::crypto::ring::default_provider().install_default().unwrap();
     let (key, form) = (env::var("KEY").unwrap(), env::var("FORM").unwrap());
+    if env::var_os("BROKEN_PROVIDER").is_some() {
+        let provider = CryptoProvider { kx_groups: Vec::new(), ..aws_lc_rs::default_provider() };
+        provider.install_default().unwrap();
+    }
     let mut builder = Builder::from_env().fast_release(true);
     if form == "code" {
         builder = builder.secret("open-sesame").name("coded").retry_for(PATIENCE);
@@ -71,6 +74,13 @@ pub fn secure_node() -> Node {
 
 pub const SECURE: &str =
     "STILE_SECRET_FILE=secret STILE_TLS_CA=ca.pem STILE_TLS_CERT=app.pem STILE_TLS_KEY=app.key";
+
+#[test]
+fn tls_needs_no_provider_but_prefers_the_installed_one() {
+    let node = secure_node();
+    run(&mut program_for(&node, SECURE));
+    fails(program_for(&node, SECURE).env("BROKEN_PROVIDER", "1"), "no kx groups");
+}
 
 #[test]
 fn exit_straight_after_a_block_leaves_the_key_free() {

@@ -45,8 +45,6 @@ unsafe extern "C" {
 #[ignore = "it is a part of other tests"]
 fn program() -> Result<()> {
     alarm(120);
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    rustls::crypto::ring::default_provider().install_default().unwrap();
     log::set_logger(&Logger).unwrap();
     log::set_max_level(log::LevelFilter::Debug);
     let key = env::var("KEY").unwrap();

@@ -49,8 +49,6 @@ fn program() {
     const REFUSED: &str = "received fatal alert";
     const MISSING: &str = "STILE_TLS_CERT: expected the path of a readable file";
     const MISMATCH: &str = "STILE_TLS_KEY: expected the key of STILE_TLS_CERT";
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    rustls::crypto::ring::default_provider().install_default().unwrap();
     log::set_logger(&Logger).unwrap();
     log::set_max_level(log::LevelFilter::Warn);
     let locks = Builder::from_env().connect_blocking().unwrap();

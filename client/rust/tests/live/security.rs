@@ -4,7 +4,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use rustls::pki_types::{CertificateDer, pem::PemObject};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use stile_lock::{Client, blocking};
 
 use crate::support::{Dir, Node, PATIENCE, run};
@@ -48,8 +48,7 @@ fn tls_checks_the_name_of_the_server() {
     let node = Node::start_in(dir, "--tls-cert ./cert --tls-key ./key");
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(node.dir.0.join("cert")).unwrap()).unwrap();
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    let config = ClientConfig::builder_with_provider(ring::default_provider().into())
+    let config = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

@@ -90,8 +90,6 @@ impl log::Log for Logger {
 #[test]
 #[ignore = "it is a part of another test"]
 fn program() {
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    rustls::crypto::ring::default_provider().install_default().unwrap();
     log::set_logger(&Logger).unwrap();
     log::set_max_level(log::LevelFilter::Trace);
     let locks = Builder::from_env().connect_blocking().unwrap();
