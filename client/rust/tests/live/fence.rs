@@ -11,6 +11,8 @@ use tokio_postgres::{Config, NoTls};
 
 use crate::support::{Dir, Node, PATIENCE, run};
 
+include!("../programs/sign.rs");
+
 const NOBODY: u32 = 65534;
 
 /// A server process, which stops when this is dropped.
@@ -100,5 +102,10 @@ async fn postgres_refuses_stale_holders() -> Result<(), Box<dyn Error>> {
     let rows = db.query("SELECT body, fence FROM doc ORDER BY id", &[]).await?;
     let rows: Vec<(&str, i64)> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
     assert_eq!(rows, [("earlier share", new.token().try_into()?), ("other", 0)]);
+
+    db.batch_execute("DROP RULE frozen ON doc").await?;
+    sign(&locks, &db).await?;
+    let signed: String = db.query_one("SELECT body FROM doc WHERE id = 7", &[]).await?.get(0);
+    assert_eq!(signed, "earlier share Signed.");
     Ok(())
 }

@@ -42,6 +42,12 @@ fn recipe(page: &str, phrase: &str) -> String {
 }
 
 #[test]
+fn readme_has_the_fenced_update_that_runs_against_postgres() {
+    let tested = include_str!("../programs/sign.rs");
+    assert_eq!(recipe("client/rust/README.md", "async fn sign"), tested);
+}
+
+#[test]
 fn packaged_crate_runs_the_readme_and_the_example() {
     let node = Node::start();
     let dir = &node.dir;
