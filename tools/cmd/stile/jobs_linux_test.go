@@ -381,6 +381,10 @@ func watchdogRows() map[string]row {
 		"killed/hidden-orphan": {
 			flags: "--grace 1s", job: "(env -i timeout 1h sh deaf worker &); sleep 100", how: steps{afterAWatchdog, kill}, gone: "worker", status: killed,
 		},
+		// The orphan is born after the watchdog's first search.
+		"killed/late-hidden-orphan": {
+			flags: "--grace 1s", job: "sleep 1.1; (env -i timeout 1h sh deaf worker &); sleep 100", how: steps{afterAWatchdog, kill}, gone: "worker", status: killed,
+		},
 		"killed/several-keys": {
 			flags: `--also "$KEY$(printf '\377')"`, command: "sh work worker", how: steps{kill}, gone: "worker", then: steps{nextHolderGets("\xff")}, status: killed,
 		},

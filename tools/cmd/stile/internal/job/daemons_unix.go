@@ -11,6 +11,11 @@ import (
 // findDaemons searches, and takes the sessions that have left the job out of it.
 func (m *members) findDaemons() {
 	m.search()
+	m.noteDaemons()
+}
+
+// noteDaemons is findDaemons for the processes of the latest search.
+func (m *members) noteDaemons() {
 	kept := m.sessionsOfJob()
 	now := time.Now()
 	m.foundAt = [2]time.Time{m.foundAt[1], now}

@@ -46,6 +46,13 @@
 // None of the three helps against a daemon, or if the whole
 // machine is paused. Only the fencing token protects the resource then.
 //
+// # The cost of a search
+//
+// A machine may run hundreds of jobs, so on Linux the usual job never reads the entries of older processes. While it
+// runs, Run and the guard look only at its known processes and at new pids, see members.follow. When the command has
+// exited, Run asks the kernel whether it has a child left, see members.noteExtinction. The whole table is read before
+// a signal, and for leftovers.
+//
 // # Processes that can be missed
 //
 // The guard lists the job's processes every second, and otherwise recognizes them by the

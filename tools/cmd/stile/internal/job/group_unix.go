@@ -30,19 +30,14 @@ func isPiped() bool {
 	})
 }
 
-// othersInGroup returns the other processes of this process's group.
-func othersInGroup() ([]process, error) {
-	own, _ := unix.Getsid(0) // fails only for another process
-	table, err := processesOf(func(session int) bool { return session == own })
-	return slices.DeleteFunc(table, func(p process) bool { return p.group != syscall.Getpgrp() || p.pid == os.Getpid() }), err
-}
-
 // isAloneInGroup reports whether this process has its group to itself, as a command that was typed at a prompt has.
 func isAloneInGroup() bool {
-	if syscall.Getpgrp() != os.Getpid() || isPiped() {
+	self := os.Getpid()
+	if syscall.Getpgrp() != self || isPiped() {
 		return false
 	}
-	others, _ := othersInGroup() // without a process table, assume the common case
+	// Without a process table, assume the common case.
+	others, _ := processesOf(func(pid, _ int) bool { return pid != self && groupOf(pid) == self })
 	return len(others) == 0
 }
 
@@ -59,10 +54,9 @@ func (r *run) shareGroup(c Command) {
 	if err != nil || !r.needsCallersGroup(c, self) {
 		return
 	}
-	others, err := othersInGroup()
 	// The orphans of an inherited child, such as the tee of `stile lock … > >(tee log)`, would look like those of the job.
-	hasChild := slices.ContainsFunc(others, func(p process) bool { return p.parent == os.Getpid() })
-	if err != nil || hasChild {
+	children, err := processesOf(func(pid, _ int) bool { return isChild(pid) && groupOf(pid) == group })
+	if err != nil || len(children) > 0 {
 		return
 	}
 	r.witness = startWitness(group, r.job.mark)

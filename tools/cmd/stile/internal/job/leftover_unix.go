@@ -37,6 +37,7 @@ var stopStatuses = []int{
 func (r *run) commandEnded(ws syscall.WaitStatus) {
 	r.noteControlC(ws)
 	r.exited = true
+	r.job.noteExtinction(r.helpers()...)
 	if r.job.commandOnly {
 		r.job.commandOnly = false
 		r.hadSIGTERM = false
@@ -49,6 +50,17 @@ func (r *run) commandEnded(ws syscall.WaitStatus) {
 	if slices.Contains(stopStatuses, r.out.Status) && !r.askedToStop {
 		r.guard.pin(r.job.pinRecent())
 	}
+}
+
+// helpers returns the pids of the children that Run has started besides the command.
+func (r *run) helpers() []int {
+	pids := []int{r.guard.pid}
+	for _, w := range []*witness{r.witness, r.callersWitness} {
+		if w != nil && !w.reaped {
+			pids = append(pids, w.pid)
+		}
+	}
+	return pids
 }
 
 // searchEvery is how often Run looks for the sessions of the job. Ctrl+C reaches the job without Run.

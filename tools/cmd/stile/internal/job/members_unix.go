@@ -38,6 +38,7 @@ func (p process) olderThan(q process) bool {
 type members struct {
 	command process // its pid is also its group, unless shared is set
 	session int
+	begunAt int64 // when the command was started, on the machine's clock
 	// shared is the caller's process group if the command was started in it, or 0.
 	shared int
 	// adopter is the process that becomes the parent of the job's orphans, or 0.
@@ -52,14 +53,17 @@ type members struct {
 
 	groupEnded bool            // the number of the command's group may be reused now
 	known      map[int]process // the command's descendants at the latest search, by pid; daemons too
+	extinct    bool            // see noteExtinction
+	recent     recentPIDs      // see follow
+	listedAt   time.Time       // the latest search of the whole table, on the machine's clock
 
 	// These are sets of sessions.
 	unrelated map[int]bool // no descendant is in them, so searches skip them
 	daemons   map[int]bool // see findDaemons
 	pinned    map[int]bool // see pin
 
-	inJobAt map[int]time.Time // by session: when findDaemons last found it in the job
-	foundAt [2]time.Time      // the two latest calls of findDaemons, the older one first
+	inJobAt map[int]time.Time // by session: when noteDaemons last found it in the job
+	foundAt [2]time.Time      // the two latest calls of noteDaemons, the older one first
 }
 
 func newMembers() *members {
@@ -77,6 +81,8 @@ func newMark() string { return fmt.Sprintf("%s%d=%d", markPrefix, os.Getpid(), t
 // After an error the members are still usable, and cover the command's process group.
 func (m *members) begin(pid int) error {
 	m.command.pid = pid
+	m.begunAt = machineTime().UnixNano()
+	m.recent = pidsFrom(pid, time.Unix(0, m.begunAt))
 	command, err := readProcess(pid)
 	if err != nil {
 		return err
@@ -91,12 +97,13 @@ func (m *members) begin(pid int) error {
 
 // encode returns what the guard needs to find the same processes.
 func (m *members) encode() string {
-	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.adopter, m.mark, m.commandOnly)
+	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.adopter, m.mark, m.commandOnly, m.begunAt)
 }
 
 // decode reads the text of encode.
 func (m *members) decode(text string) error {
-	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.adopter, &m.mark, &m.commandOnly)
+	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.adopter, &m.mark, &m.commandOnly, &m.begunAt)
+	m.recent = pidsFrom(m.command.pid, time.Unix(0, m.begunAt))
 	return err
 }
 
@@ -116,14 +123,38 @@ func (m *members) commandRuns() bool {
 // firstGroup is the process group in which the command was started.
 func (m *members) firstGroup() int { return cmp.Or(m.shared, m.command.pid) }
 
-// search reads the process table, and remembers the descendants.
-func (m *members) search() {
+func (m *members) noteGroupEnd() {
 	m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
-	if m.session < 0 {
+}
+
+// noteExtinction is called by Run when it has reaped the command, and spares most jobs every search. Each
+// descendant is below a child of the adopter, and that child stays in the table until the adopter reaps it.
+// So no descendant is left if the helpers are the only children, and none can ever be born.
+func (m *members) noteExtinction(helpers ...int) {
+	if m.adopter == 0 || m.session < 0 {
 		return
 	}
+	pids, err := listPIDs()
+	isOfJob := func(pid int) bool { return !slices.Contains(helpers, pid) && isChild(pid) }
+	if err == nil && !slices.ContainsFunc(pids, isOfJob) {
+		m.extinct = true
+		m.known = nil
+	}
+}
+
+// search reads the whole process table, and remembers the descendants.
+func (m *members) search() {
+	m.noteGroupEnd()
+	if m.session < 0 || m.extinct {
+		return
+	}
+	now := machineTime()
+	if now.Sub(m.listedAt) > pidsLast {
+		clear(m.unrelated) // a session of the job may have one of these numbers by now
+	}
+	m.listedAt = now
 	listed := map[int]bool{}
-	table, err := processesOf(func(session int) bool {
+	table, err := processesOf(func(_, session int) bool {
 		if !listed[session] && !m.unrelated[session] && m.isOlder(session) {
 			m.unrelated[session] = true
 		}
@@ -135,6 +166,7 @@ func (m *members) search() {
 	}
 	m.known = m.among(table, m.hasMark)
 	m.noteSessions(listed)
+	m.noteUnrelated(listed)
 }
 
 // isOlder reports whether another session than the job's own began before the command.
@@ -148,24 +180,30 @@ func (m *members) isOlder(session int) bool {
 
 // noteSessions updates the sets of sessions after a search, which has seen the listed ones.
 func (m *members) noteSessions(listed map[int]bool) {
-	related := map[int]bool{m.session: true}
 	for pid, p := range m.known {
-		related[p.session] = true
 		if pid == p.session && bytes.Contains(argumentsOf(pid), []byte("\x00"+GuardArg+"\x00")) {
 			p.isGuard = true
 			m.known[pid] = p
 			m.daemons[p.session] = true // the guard of an inner stile must outlive that stile
 		}
 	}
+	for _, sessions := range []map[int]bool{m.unrelated, m.daemons, m.pinned} {
+		maps.DeleteFunc(sessions, func(session int, _ bool) bool { return !listed[session] }) // its number may be reused
+	}
+	maps.DeleteFunc(m.inJobAt, func(session int, _ time.Time) bool { return !listed[session] })
+}
+
+// noteUnrelated lets the next search skip the listed sessions that have no descendant.
+func (m *members) noteUnrelated(listed map[int]bool) {
+	related := map[int]bool{m.session: true}
+	for _, p := range m.known {
+		related[p.session] = true
+	}
 	for session := range listed {
 		if !related[session] && !m.pinned[session] {
 			m.unrelated[session] = true
 		}
 	}
-	for _, sessions := range []map[int]bool{m.unrelated, m.daemons, m.pinned} {
-		maps.DeleteFunc(sessions, func(session int, _ bool) bool { return !listed[session] }) // its number may be reused
-	}
-	maps.DeleteFunc(m.inJobAt, func(session int, _ time.Time) bool { return !listed[session] })
 }
 
 // members returns the processes of the job at the latest search, by ascending pid.
@@ -237,7 +275,7 @@ func (m *members) probe() error {
 	for _, p := range m.members() {
 		session, err := unix.Getsid(p.pid)
 		if err == nil && session == p.session && syscall.Kill(p.pid, 0) == nil {
-			m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
+			m.noteGroupEnd()
 			return nil
 		}
 	}
@@ -254,8 +292,14 @@ func (m *members) usesOwnGroup() bool {
 	return slices.ContainsFunc(m.members(), isThere)
 }
 
+// noGroup is the result of groupOf for a pid that is not in use.
+const noGroup = -1
+
 func groupOf(pid int) int {
-	group, _ := syscall.Getpgid(pid) // no group has the result of a failure
+	group, err := syscall.Getpgid(pid)
+	if err != nil {
+		return noGroup
+	}
 	return group
 }
 

@@ -188,7 +188,7 @@ func (r *run) loop() {
 		case <-searches:
 			r.reap()
 			if !r.exited || r.left.settled {
-				r.job.findDaemons()
+				r.job.follow()
 				r.guard.pin(r.job.pin(time.Now()))
 			}
 			continue
@@ -235,7 +235,10 @@ func (r *run) reap() {
 		case pid == r.guard.pid && !ws.Stopped():
 			r.guard.reaped()                  // it was killed, because it doesn't exit while Run supervises
 			newGuard = r.guard.start() == nil // without one, Run still ends the job
-		case pid != r.child: // an orphaned child of the command
+		case pid != r.child && ws.Stopped():
+		case pid != r.child: // an orphan of the job, or a witness that was killed
+			r.witness.noteReaped(pid)
+			r.callersWitness.noteReaped(pid)
 		case ws.Stopped():
 			r.stopped(ws.StopSignal())
 		default:

@@ -3,6 +3,7 @@
 package job
 
 import (
+	"errors"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +13,16 @@ import (
 func (stopRight) signalAtClose(int) error { return nil }
 
 func becomeSubreaper() bool { return false }
+
+// Every search reads the whole process table here, so it needs none of the next four functions.
+
+func lastPID() int { return 0 }
+
+func processesWith([]int) ([]process, error) { return nil, errors.ErrUnsupported }
+
+func listPIDs() ([]int, error) { return nil, errors.ErrUnsupported }
+
+func isChild(int) bool { return true }
 
 // uncatch is not implemented here. Ctrl+Z stops stile with SIGTTIN, which only
 // changes the status that the shell shows.

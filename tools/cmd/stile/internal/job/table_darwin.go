@@ -2,8 +2,8 @@ package job
 
 import "golang.org/x/sys/unix"
 
-// processesOf lists the processes of the wanted sessions.
-func processesOf(wanted func(session int) bool) ([]process, error) {
+// processesOf lists the wanted processes.
+func processesOf(wanted func(pid, session int) bool) ([]process, error) {
 	all, err := unix.SysctlKinfoProcSlice("kern.proc.all")
 	if err != nil {
 		return nil, err
@@ -12,7 +12,7 @@ func processesOf(wanted func(session int) bool) ([]process, error) {
 	for i := range all {
 		p := processFrom(&all[i])
 		itsSession, err := unix.Getsid(p.pid)
-		if err == nil && p.pid > 0 && wanted(itsSession) {
+		if err == nil && p.pid > 0 && wanted(p.pid, itsSession) {
 			p.session = itsSession
 			table = append(table, p)
 		}

@@ -1,7 +1,7 @@
 package job
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,35 +13,82 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processesOf lists the processes of the wanted sessions.
-func processesOf(wanted func(session int) bool) ([]process, error) {
+// listPIDs returns the pids of all processes, without those of further threads.
+func listPIDs() ([]int, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = dir.Close() }() // it was only read
 	names, err := dir.Readdirnames(0)
+	pids := make([]int, 0, len(names))
+	for _, name := range names {
+		pid, err := strconv.Atoi(name)
+		if err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids, err
+}
+
+// processesOf lists the wanted processes.
+func processesOf(wanted func(pid, session int) bool) ([]process, error) {
+	pids, err := listPIDs()
 	if err != nil {
 		return nil, err
 	}
 	var table []process
-	for _, name := range names {
-		pid, err := strconv.Atoi(name)
-		if err != nil {
-			continue
-		}
+	for _, pid := range pids {
 		// This system call is much cheaper than reading the file of each process.
 		session, err := unix.Getsid(pid)
-		if err != nil || !wanted(session) {
+		if err != nil || !wanted(pid, session) {
 			continue
 		}
 		p, err := readStat(pid)
 		if err == nil { // otherwise the process has ended
-			p.session = session
 			table = append(table, p)
 		}
 	}
 	return table, nil
+}
+
+// processesWith returns the processes that have these pids. It leaves out the numbers of further threads.
+func processesWith(pids []int) ([]process, error) {
+	var table []process
+	for _, pid := range pids {
+		if unix.Tgkill(pid, pid, 0) == unix.ESRCH {
+			continue
+		}
+		p, err := readStat(pid)
+		hasEnded := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH)
+		if hasEnded {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		table = append(table, p)
+	}
+	return table, nil
+}
+
+// lastPID returns the pid that the kernel has assigned last, see proc_loadavg(5). It returns 0 if that is unknown.
+func lastPID() int {
+	const name = "/proc/loadavg"
+	var system unix.Statfs_t
+	err := unix.Statfs(name, &system)
+	if err != nil || system.Type != unix.PROC_SUPER_MAGIC { // lxcfs puts an estimate in its place
+		return 0
+	}
+	text, _ := readShort(name) // no text gives 0
+	pid, _ := strconv.Atoi(strings.TrimSpace(text[strings.LastIndexByte(text, ' ')+1:]))
+	return pid
+}
+
+// isChild reports whether a process may be a child of this one. It reaps none.
+func isChild(pid int) bool {
+	var info unix.Siginfo
+	return unix.Waitid(unix.P_PID, pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) != unix.ECHILD
 }
 
 // readProcess returns one process, and fails if the table can't be trusted.
@@ -58,24 +105,50 @@ func readProcess(pid int) (process, error) {
 
 // readStat parses /proc/PID/stat, see proc_pid_stat(5).
 func readStat(pid int) (process, error) {
-	name := fmt.Sprintf("/proc/%d/stat", pid)
-	text, err := os.ReadFile(name)
+	name := "/proc/" + strconv.Itoa(pid) + "/stat"
+	text, err := readShort(name)
 	if err != nil {
 		return process{}, err
 	}
 	// The program's name comes before these fields, and may contain any byte.
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const state, parent, group, threads, started, ignored, exitCode = 0, 1, 2, 17, 19, 30, 49
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	const state, parent, group, session, threads, started, ignored, exitCode = 0, 1, 2, 3, 17, 19, 30, 49
 	if len(fields) <= exitCode {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
-	// The state is that of the first thread, which may end before the others.
-	p := process{pid: pid, zombie: fields[state] == "Z" && fields[threads] == "1"}
-	p.busy = fields[state] == "R" || fields[state] == "D"
+	number := func(field int) int64 {
+		n, failure := strconv.ParseInt(fields[field], 10, 64)
+		err = cmp.Or(err, failure)
+		return n
+	}
+	p := process{
+		pid: pid, parent: int(number(parent)), group: int(number(group)), session: int(number(session)),
+		started: number(started), ignored: uint64(number(ignored)),
+		// The state is that of the first thread, which may end before the others.
+		zombie: fields[state] == "Z" && fields[threads] == "1",
+		busy:   fields[state] == "R" || fields[state] == "D",
+	}
+	if p.session < 0 { // it was reaped while the kernel wrote the text
+		return process{}, unix.ESRCH
+	}
 	status, _ := strconv.ParseUint(fields[exitCode], 10, 32) // 0 tells nothing
 	p.signalled = syscall.WaitStatus(status).Signaled()
-	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started]+" "+fields[ignored], &p.parent, &p.group, &p.started, &p.ignored)
 	return p, err
+}
+
+// readShort reads a file of one line in /proc, with a third of the system calls of os.ReadFile.
+func readShort(name string) (string, error) {
+	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	defer func() { _ = unix.Close(fd) }() // it was only read
+	var line [2048]byte
+	n, err := unix.Read(fd, line[:])
+	if err != nil {
+		return "", &fs.PathError{Op: "read", Path: name, Err: err}
+	}
+	return string(line[:n]), nil
 }
 
 // environOf returns the environment of a process, with a NUL after each entry. It

@@ -7,7 +7,7 @@ import "errors"
 // The process table is not read on these systems, so the job is the command's
 // process group.
 
-func processesOf(func(int) bool) ([]process, error) { return nil, errors.ErrUnsupported }
+func processesOf(func(int, int) bool) ([]process, error) { return nil, errors.ErrUnsupported }
 
 func readProcess(int) (process, error) { return process{}, errors.ErrUnsupported }
 

@@ -76,7 +76,7 @@ func (w *watchdog) loop() {
 		case <-time.After(wait):
 		case <-searches:
 			if w.started {
-				w.job.findDaemons() // if Run dies, only this search tells of an orphan that has cleared its environment
+				w.job.follow() // if Run dies, only this search tells of an orphan that has cleared its environment
 			}
 		}
 		if !w.started {
@@ -227,7 +227,7 @@ func (m *members) mayRun(run int) bool {
 	if m.running() {
 		return true
 	}
-	table, err := processesOf(func(int) bool { return true })
+	table, err := processesOf(func(int, int) bool { return true })
 	older := m.olderGroups(table)
 	return err != nil || slices.ContainsFunc(table, func(p process) bool {
 		if p.zombie || p.started < m.command.started {

@@ -22,6 +22,7 @@ type witness struct {
 	lines  chan string   // closed when it has ended
 	wake   chan struct{} // see woken
 	owed   int           // answers
+	reaped bool          // so another process may have its pid
 
 	unmatched map[syscall.Signal]bool // see explains
 	matchedAt map[syscall.Signal]time.Time
@@ -116,6 +117,13 @@ func (w *witness) explains(s syscall.Signal) bool {
 		w.matchedAt[s] = time.Now()
 	}
 	return time.Since(w.matchedAt[s]) < sameSignal
+}
+
+// noteReaped is told of each child that Run has reaped.
+func (w *witness) noteReaped(pid int) {
+	if w != nil && w.pid == pid {
+		w.reaped = true
+	}
 }
 
 // close ends the witness.

@@ -1,0 +1,103 @@
+//go:build unix
+
+package job
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// pidsLast is how long the kernel is assumed to need before it assigns the same pid again.
+	pidsLast = 5 * time.Second
+	// mostNewPIDs is the number of new pids from which on it is cheaper to read the whole table.
+	mostNewPIDs = 20_000
+)
+
+// recentPIDs tells which processes may be new in a job. Linux assigns pids in ascending order, until they wrap around.
+type recentPIDs struct {
+	last, lastBefore int // the highest pids of the two latest looks
+	lookedAt         time.Time
+	// unused are the pids that the latest look has found no process for. A fork takes its pid before
+	// the process is visible, so they are looked at twice.
+	unused []int
+}
+
+// pidsFrom begins with a process that was started at the given time.
+func pidsFrom(pid int, at time.Time) recentPIDs {
+	return recentPIDs{last: pid - 1, lastBefore: pid - 1, lookedAt: at}
+}
+
+// look returns the new pids up to last that are in one of the job's groups, or in a new group. A process
+// inherits its group or founds one, so the others are no descendants. If ok is false, any pid may be new.
+func (r *recentPIDs) look(last int, now time.Time, jobGroups map[int]bool, groupOf func(pid int) int) (pids []int, ok bool) {
+	before := *r
+	*r = recentPIDs{last: last, lastBefore: min(before.last, last), lookedAt: now}
+	isInOrder := last > 0 && last >= before.last && now.Sub(before.lookedAt) <= pidsLast
+	if !isInOrder || last-before.last > mostNewPIDs {
+		return nil, false
+	}
+	candidates := before.unused
+	for pid := before.last + 1; pid <= last; pid++ {
+		candidates = append(candidates, pid)
+	}
+	for _, pid := range candidates {
+		group := groupOf(pid)
+		isNewGroup := group > before.lastBefore && group <= last
+		if group == noGroup && pid > before.last {
+			r.unused = append(r.unused, pid)
+		} else if isNewGroup || jobGroups[group] {
+			pids = append(pids, pid)
+		}
+	}
+	return pids, true
+}
+
+// follow is findDaemons for the regular searches. Its cost doesn't grow with the process table.
+func (m *members) follow() {
+	if !m.searchRecent() {
+		m.search()
+	}
+	m.noteDaemons()
+}
+
+// searchRecent is search among the known processes and the new pids. It reports whether that was enough.
+func (m *members) searchRecent() bool {
+	if m.session < 0 {
+		return false
+	}
+	m.noteGroupEnd()
+	groups := map[int]bool{m.command.pid: true, m.firstGroup(): true}
+	for _, p := range m.known {
+		groups[p.group] = true
+		groups[p.pid] = true // it may have founded a group since
+	}
+	pids, ok := m.recent.look(lastPID(), machineTime(), groups, groupOf)
+	if !ok {
+		return false
+	}
+	pids = slices.AppendSeq(pids, maps.Keys(m.known))
+	slices.Sort(pids)
+	table, err := processesWith(slices.Compact(pids))
+	if err != nil {
+		return false
+	}
+	found := m.among(table, m.hasMark)
+	sessions := map[int]bool{m.session: true}
+	for _, p := range found {
+		_, hasLeader := found[p.group]
+		if !hasLeader && !groups[p.group] {
+			return false // only the whole table tells whether this is one of the olderGroups
+		}
+		sessions[p.session] = true
+	}
+	for session := range m.pinned {
+		if !sessions[session] {
+			return false // Run may have named it to the guard before its first process was among the new pids
+		}
+	}
+	m.known = found
+	m.noteSessions(sessions)
+	return true
+}
