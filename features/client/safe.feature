@@ -123,6 +123,26 @@ Feature: A client with one connection never gives a lock two holders
         | not-held  | not-held  |
         | no-active | no-active |
 
+    @C-13.11-stale-keep @keep @timed
+    Scenario Outline: A late grant is not handed out if the lease of its keep has ended on the way, too
+      The keep has succeeded, but the key may have passed to the next holder before its answer arrives.
+      Given server 1 answers each K with "K KEY TOKEN 0.5"
+      And each answer but that to a hello takes 0.6 s on its way
+      And the client is given server 1
+      When Ann <asks for the key> with a lease of 0.5 s
+      Then server 1 receives "A door 0 0.5"
+      When 1.5 s pass
+      Then Ann does not get the token 101
+
+      Examples:
+        | name | asks for the key |
+        | lock | acquires door    |
+
+      @needs-enter
+      Examples:
+        | name  | asks for the key                |
+        | block | asks to enter a block for door, |
+
     @C-13.11-renewed-first @keep
     Scenario: A late grant that the client renews first is counted like any keep
       The count is 99 % of the 100 s in the answer, less the half second that the answer took.
@@ -246,6 +266,24 @@ Feature: A client with one connection never gives a lock two holders
         | name         | meanwhile             |
         | all-held     | 0.1 s pass            |
         | one-released | Dan releases the lock |
+
+    @C-13.11-one-lowered @keep @timed
+    Scenario Outline: A keep that lowers the count of one of several locks brings the loss of that lock forward
+      The lock is neither one of the two oldest nor the newest, and its count was neither the first nor the last to end.
+      Given server 1 <treats the keep>
+      And the client is given server 1
+      And Ann holds door with a lease of 30 s
+      And Bob holds gate with a lease of 40 s
+      And Cid holds hatch with a lease of 50 s
+      And Dan holds window with a lease of 60 s
+      When Cid keeps the lock with a lease of <lease> s
+      Then server 1 receives "K hatch 103 <lease>"
+      And Cid is told that the lock is lost, no later than 1 s after that
+
+      Examples:
+        | name      | treats the keep                     | lease |
+        | when-sent | leaves each K unanswered            | 1     |
+        | by-answer | answers each K with "K KEY TOKEN 1" | 50    |
 
     @C-13.11-own-token @keep @timed
     Scenario: A caller who has lost a lock does not touch the next grant of its key

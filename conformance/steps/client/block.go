@@ -17,6 +17,7 @@ func (s *scenario) registerBlocks(sc *godog.ScenarioContext) {
 	step(sc, who+` asks to enter a block for (\w+), with a wait of ([\d.]+) s`, func(name, key, wait string) error {
 		return s.begins(name, "block", testee.Request{Do: "enter", Key: &key, WaitMS: testee.Milliseconds(seconds(wait)), LeaseMS: testee.Milliseconds(30 * time.Second)})
 	})
+	step(sc, who+` asks to enter a block for (\w+), with a lease of ([\d.]+) s`, s.asksToEnter)
 	step(sc, who+`'s work fails`, func(name string) error {
 		return s.begins(name, "block", testee.Request{Do: "leave", Lock: s.caller(name).lock, Fail: true})
 	})
@@ -29,6 +30,11 @@ func (s *scenario) registerBlocks(sc *godog.ScenarioContext) {
 	step(sc, who+` leaves the block, and tries the key again at once`, func(name string) error {
 		return s.begins(name, "acquire", testee.Request{Do: "leave", Lock: s.caller(name).lock, Again: true})
 	})
+}
+
+// asksToEnter begins a call that later steps know as the caller's acquire.
+func (s *scenario) asksToEnter(name, key, lease string) error {
+	return s.begins(name, "acquire", testee.Request{Do: "enter", Key: &key, WaitMS: new(int64), LeaseMS: testee.Milliseconds(seconds(lease))})
 }
 
 // enters makes the connection of the grant "that connection".

@@ -25,6 +25,7 @@ type lock struct {
 	released   bool
 	tell       func() // called once when it is lost
 	timer      *time.Timer
+	armedFor   time.Time     // when the timer fires
 	others     []*lock       // of the same call
 	ceiling    time.Duration // the shortest lease that an unanswered keep asked for; 0 without one
 	detached   bool
@@ -661,6 +662,7 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 		return back()
 	}
 	left := time.Until(l.expires)
+	isTrusted := c.f.HandsOutTheEnded
 	if 2*left < lease && r.c.keep && !c.f.NoKeepFirst {
 		y := a.confirm(ctx, l)
 		switch {
@@ -679,8 +681,9 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 		}
 		l.expires = y.from.sent.Add(counted(l.capped(l.lease), c.f.NoMargin))
 		left = time.Until(l.expires)
+		isTrusted = isTrusted || c.f.TrustsTheFirstKeep
 	}
-	if left <= 0 && !c.f.HandsOutTheEnded {
+	if left <= 0 && !isTrusted {
 		return back()
 	}
 	c.mu.Lock()
@@ -693,6 +696,14 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 
 // arm sets the timer that declares the lock lost.
 func (l *lock) arm() {
+	isLowered := l.expires.Before(l.armedFor)
+	if isLowered && l.c.f.WakesAnotherTimer {
+		oldest := slices.IndexFunc(l.c.locks, func(other *lock) bool { return !other.lost && !other.released })
+		if oldest >= 0 && l.c.locks[oldest] != l {
+			return
+		}
+	}
+	l.armedFor = l.expires
 	if l.timer != nil {
 		l.timer.Stop()
 	}

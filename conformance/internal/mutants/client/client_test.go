@@ -69,6 +69,7 @@ func TestSafeCatchesTheUnsafe(t *testing.T) {
 		"count-raised-by-sending", "keep-not-held-ignored", "any-answer-grants", "answers-by-order", "a-read-is-a-line", "late-grant-stays",
 		"keys-unchecked", "close-releases", "never-renews", "work-not-told", "failed-work-keeps-the-lock", "same-nonces",
 		"redirect-renews", "releases-the-unanswered", "held-again", "one-timer", "release-stops-timers", "close-stops-timers", "renews-the-newest",
+		"trusts-the-first-keep", "wakes-another-timer",
 	} {
 		m := Mutants[slices.IndexFunc(Mutants, func(m Mutant) bool { return m.Name == name })]
 		if !slices.ContainsFunc(all, func(s *suite.Scenario) bool { return s.Selected(m.Fails[0] + "&&@safe&&@must") }) {

@@ -121,6 +121,8 @@ type Faults struct {
 	HeldAgain          bool // after its release has failed
 	OneTimer           bool // for all locks, so only the newest is reported as lost
 	ReleaseStopsTimers bool // of all locks
+	TrustsTheFirstKeep bool // hands the lock out, although the lease of that keep has ended too
+	WakesAnotherTimer  bool // when a keep lowers a count: that of the oldest lock
 	CloseStopsTimers   bool // and reports no loss
 
 	// Renewal and blocks: 13.32.

@@ -269,6 +269,8 @@ var Mutants = []Mutant{
 	{Name: "held-again", Clause: "13.11", Faults: Faults{HeldAgain: true}, Fails: []string{"C-13.11-release-failed"}},
 	{Name: "one-timer", Clause: "13.11", Faults: Faults{OneTimer: true}, Fails: []string{"C-13.11-each-lock/all-held"}},
 	{Name: "release-stops-timers", Clause: "13.11", Faults: Faults{ReleaseStopsTimers: true}, Fails: []string{"C-13.11-each-lock/one-released"}},
+	{Name: "trusts-the-first-keep", Clause: "13.11", Faults: Faults{TrustsTheFirstKeep: true}, Fails: []string{"C-13.11-stale-keep"}},
+	{Name: "wakes-another-timer", Clause: "13.11", Faults: Faults{WakesAnotherTimer: true}, Fails: []string{"C-13.11-one-lowered/by-answer"}},
 	{Name: "close-stops-timers", Clause: "13.31", Faults: Faults{CloseStopsTimers: true}, Fails: []string{"C-13.31-held"}},
 	{Name: "renews-the-newest", Clause: "13.32", Faults: Faults{RenewsTheNewest: true}, Fails: []string{"C-13.32-renews-each"}},
 }
