@@ -7,12 +7,12 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/probe"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
@@ -20,7 +20,7 @@ import (
 // checkRetry outlasts a failover, and the start of nodes.
 const checkRetry = 5 * time.Second
 
-var endsWithPort = regexp.MustCompile(`:[0-9]+$`)
+var endsWithPort = lazy.Regexp(`:[0-9]+$`)
 
 type checkCommand struct {
 	Prefix string `arg:"" optional:"" help:"The beginning of the random key, for an account that may lock only some keys: up to 223 bytes."`
@@ -69,7 +69,7 @@ func (k *checkCommand) settings(a *app) (*probe.Settings, error) {
 	if !isValid {
 		return nil, failed(ExitFailure, "the prefix can't begin a key: give up to %d bytes without spaces and control characters", probe.MaxPrefix)
 	}
-	if endsWithPort.MatchString(k.Prefix) {
+	if endsWithPort().MatchString(k.Prefix) {
 		a.warn("warning: %q is taken as the beginning of the key: to check an address, give it with --addrs", k.Prefix)
 	}
 	credentials := a.firstCredentials()

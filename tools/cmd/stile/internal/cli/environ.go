@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
@@ -27,7 +27,7 @@ var OfServers = []string{
 
 // ofKubernetes matches the variables that Kubernetes sets for a service named
 // stile.
-var ofKubernetes = regexp.MustCompile(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
+var ofKubernetes = lazy.Regexp(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
 // checkEnviron refuses a STILE_… variable that was plainly meant for stile, because a
 // typo could send a command to the wrong servers. Any other unknown variable may
@@ -47,7 +47,7 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		if name == urlVariable || name == urlFileVariable {
 			continue
 		}
-		if slices.Contains(mine, name) || ofKubernetes.MatchString(name) {
+		if slices.Contains(mine, name) || ofKubernetes().MatchString(name) {
 			if warning := warningAboutValue(name, value); warning != "" {
 				fmt.Fprintf(stderr, "stile: warning: %s\n", warning)
 			}

@@ -2,23 +2,23 @@ package cli
 
 import (
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for --zone on machines without it
 
 	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 )
 
 // mayBeAligned matches a day, and the words for hours and minutes: 1d can be a calendar day, and "1 hour" an hour of the clock.
-var mayBeAligned = regexp.MustCompile(`(?i)[^a-z](d|hr|hour|min)`)
+var mayBeAligned = lazy.Regexp(`(?i)[^a-z](d|hr|hour|min)`)
 
 // period reads --every and --zone.
 func (k *onceCommand) period() (none client.Period, _ error) {
 	d, err := spelling.Duration(k.Every)
-	isDuration := err == nil && !mayBeAligned.MatchString(k.Every)
+	isDuration := err == nil && !mayBeAligned().MatchString(k.Every)
 	switch {
 	case isDuration && d < time.Second:
 		return none, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)

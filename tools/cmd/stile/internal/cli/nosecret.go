@@ -8,11 +8,11 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/spelling"
 )
@@ -127,11 +127,11 @@ func (a *app) addrsOf(node string) string {
 	return node
 }
 
-var plainWord = regexp.MustCompile(`^[\w@+:,./-]+$`)
+var plainWord = lazy.Regexp(`^[\w@+:,./-]+$`)
 
 // shellWord quotes a text for a shell. An unprintable text needs bash, zsh or another shell with $'…'.
 func shellWord(text string) string {
-	if plainWord.MatchString(text) {
+	if plainWord().MatchString(text) {
 		return text
 	}
 	if shown.Text(text) == text {
@@ -139,7 +139,7 @@ func shellWord(text string) string {
 	}
 	word := []byte("$'")
 	for _, b := range []byte(text) {
-		if plainWord.Match([]byte{b}) {
+		if plainWord().Match([]byte{b}) {
 			word = append(word, b)
 		} else {
 			word = fmt.Appendf(word, `\%03o`, b)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 )
 
 // Every user of a machine can see a command line, and errors end up in logs and mails. So stile refuses a secret in
@@ -23,11 +23,11 @@ const whereURLBelongs = "put a URL with a secret into STILE_URL, or into a file 
 
 var (
 	// secretURL also matches in quotes, and with a slash too few. A path or a name may have an @ for other reasons.
-	secretURL = regexp.MustCompile(`(?is)stiles?:/.*@`)
-	anyURL    = regexp.MustCompile(`(?i)@|stiles?:/`)
+	secretURL = lazy.Regexp(`(?is)stiles?:/.*@`)
+	anyURL    = lazy.Regexp(`(?i)@|stiles?:/`)
 
-	flagOfError     = regexp.MustCompile(`^--[a-z-]+: `)
-	variableOfError = regexp.MustCompile(`\(from envar (STILE_[A-Z_]+)=`)
+	flagOfError     = lazy.Regexp(`^--[a-z-]+: `)
+	variableOfError = lazy.Regexp(`\(from envar (STILE_[A-Z_]+)=`)
 )
 
 // checkNoSecret refuses a URL where it doesn't belong. Valid keys and the job's command may contain anything.
@@ -58,7 +58,7 @@ func checkNoSecret(command *kong.Context) error {
 			// No program has such a name, so the URL was meant for stile.
 			texts = texts[:min(1, len(texts))]
 		}
-		if slices.ContainsFunc(texts, secretURL.MatchString) {
+		if slices.ContainsFunc(texts, secretURL().MatchString) {
 			return misplacedURL("an argument")
 		}
 	}
@@ -72,9 +72,9 @@ func isMisplacedURL(flag *kong.Flag, text string, isGiven bool) bool {
 	case flag.Name == "admin":
 		return client.IsURL(text)
 	case flag.Group != nil && flag.Group.Key == "Security" && !filepath.IsAbs(text):
-		return anyURL.MatchString(text) && !exists(text)
+		return anyURL().MatchString(text) && !exists(text)
 	}
-	return secretURL.MatchString(text)
+	return secretURL().MatchString(text)
 }
 
 func exists(file string) bool {
@@ -101,13 +101,13 @@ func textsOf(target reflect.Value) []string {
 // withoutURL replaces an error of the parser that repeats a URL.
 func withoutURL(err error) error {
 	text := err.Error()
-	if !anyURL.MatchString(text) {
+	if !anyURL().MatchString(text) {
 		return err
 	}
-	if variable := variableOfError.FindStringSubmatch(text); variable != nil {
+	if variable := variableOfError().FindStringSubmatch(text); variable != nil {
 		return misplacedURL(variable[1])
 	}
-	if flag := flagOfError.FindString(text); flag != "" {
+	if flag := flagOfError().FindString(text); flag != "" {
 		return misplacedURL(strings.TrimSuffix(flag, ": "))
 	}
 	return misplacedURL("an argument")
@@ -115,7 +115,7 @@ func withoutURL(err error) error {
 
 // keyInHint returns a key for a hint about a wrong command line, where the key may be a misplaced URL.
 func keyInHint(key string) string {
-	if secretURL.MatchString(key) {
+	if secretURL().MatchString(key) {
 		return "KEY"
 	}
 	return key

@@ -3,16 +3,16 @@ package setup
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 )
 
 // These are the rules of a node's accounts file.
-var accountName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+var accountName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 const maxPrefixes = 1000
 
@@ -27,7 +27,7 @@ func (a account) urlFile() string { return accountsURLs + "/" + string(a) + ".ur
 func (a account) entry() string { return accountsFile + ":" + string(a) }
 
 func changeAccount(ctx context.Context, dir, name string, command func(*cluster, account) (*plan, error)) (string, error) {
-	if !accountName.MatchString(name) {
+	if !accountName().MatchString(name) {
 		return "", fmt.Errorf("%.80q is no name for an account: give 1 to 64 letters, digits, dots, hyphens and underscores, with a letter or a digit first", name)
 	}
 	return change(ctx, dir, func(c *cluster) (*plan, error) { return command(c, account(name)) })

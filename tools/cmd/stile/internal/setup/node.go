@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 )
 
 const (
@@ -118,7 +119,7 @@ func parseNode(text string) (node, error) {
 }
 
 // hostName doesn't end with a number, which would be a mistyped IPv4 address or a port.
-var hostName = regexp.MustCompile(`^(\w[\w-]{0,62}\.)*\d*[a-z_][\w-]{0,62}$`)
+var hostName = lazy.Regexp(`^(\w[\w-]{0,62}\.)*\d*[a-z_][\w-]{0,62}$`)
 
 // parseHost returns the usual form of a name or an IP address. Its errors go on after the text.
 func parseHost(text string) (string, error) {
@@ -131,7 +132,7 @@ func parseHost(text string) (string, error) {
 		return ip.Unmap().String(), nil
 	case strings.Contains(text, ","):
 		return "", errors.New("has a comma: put spaces between the hosts")
-	case len(name) > maxHost || !hostName.MatchString(name):
+	case len(name) > maxHost || !hostName().MatchString(name):
 		return "", errors.New("is no host: give a name like lock1.example, or an IP address like 10.0.0.1")
 	}
 	return name, nil

@@ -2,8 +2,9 @@ package setup
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 )
 
 // manual is the address of the manual's pages.
@@ -80,11 +81,11 @@ func wrap(text, indent string) string {
 	return wrapped + line + "\n"
 }
 
-var plainWord = regexp.MustCompile(`^[\w./:,@+=-]+$`)
+var plainWord = lazy.Regexp(`^[\w./:,@+=-]+$`)
 
 // quote makes a text one word of a shell.
 func quote(text string) string {
-	if plainWord.MatchString(text) {
+	if plainWord().MatchString(text) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"

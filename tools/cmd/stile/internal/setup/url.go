@@ -5,8 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/lazy"
 )
 
 const (
@@ -27,7 +28,7 @@ func newSecret() string {
 // A url is the text of a URL (SPEC.md 13.36), in the parts that the commands replace.
 type url struct{ scheme, secrets, addresses, rest string }
 
-var urlParts = regexp.MustCompile(`^(\w+://)(\S*)@([^\s/?]+)(\S*)$`)
+var urlParts = lazy.Regexp(`^(\w+://)(\S*)@([^\s/?]+)(\S*)$`)
 
 func (u url) line() []byte { return []byte(u.scheme + u.secrets + "@" + u.addresses + u.rest + "\n") }
 
@@ -61,7 +62,7 @@ func (d *directory) readURL(file string) (u url, found bool, err error) {
 	if content == nil || err != nil {
 		return url{}, false, err
 	}
-	parts := urlParts.FindStringSubmatch(strings.TrimSpace(string(textOf(content))))
+	parts := urlParts().FindStringSubmatch(strings.TrimSpace(string(textOf(content))))
 	if parts == nil {
 		return url{}, false, fmt.Errorf("%s has no URL with a secret: correct the file, or move it away", d.path(file))
 	}
