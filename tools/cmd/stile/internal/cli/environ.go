@@ -33,12 +33,7 @@ var ofKubernetes = lazy.Regexp(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(
 // typo could send a command to the wrong servers. Any other unknown variable may
 // belong to a newer stiled, and only causes a warning.
 func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) error {
-	mine := []string{"STILE_KEY", "STILE_TOKEN", "STILE_TOKENS"} // stile lock sets these for its command
-	for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
-		for _, f := range n.Flags {
-			mine = append(mine, f.Envs...)
-		}
-	}
+	mine := variablesOf(app)
 	for _, kv := range environ {
 		name, value, _ := strings.Cut(kv, "=")
 		if !strings.HasPrefix(name, "STILE_") || slices.Contains(OfServers, name) {
@@ -46,6 +41,10 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		}
 		if name == urlVariable || name == urlFileVariable {
 			continue
+		}
+		if !slices.Contains(mine, name) { // app may have only one command
+			app = allCommands()
+			mine = variablesOf(app)
 		}
 		if slices.Contains(mine, name) || ofKubernetes().MatchString(name) {
 			if warning := warningAboutValue(name, value); warning != "" {
@@ -70,6 +69,17 @@ func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) err
 		fmt.Fprintf(stderr, "stile: warning: %s is ignored, because this version has no such setting. Unless it is for a newer stiled%s\n", shown.Text(name), didYouMean(name, mine))
 	}
 	return nil
+}
+
+// variablesOf returns the names of the variables that the commands of a grammar read or set.
+func variablesOf(app *kong.Application) []string {
+	mine := []string{"STILE_KEY", "STILE_TOKEN", "STILE_TOKENS"} // stile lock sets these for its command
+	for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
+		for _, f := range n.Flags {
+			mine = append(mine, f.Envs...)
+		}
+	}
+	return mine
 }
 
 // isTypoOf reports whether name is the known name cut short, with one wrong byte, or

@@ -15,6 +15,7 @@ import (
 // the arguments of a job begin, so a flag is renamed to its documented spelling only after the parser has refused it.
 func parseAnySpelling(c *CLI, args []string, opts ...kong.Option) (*kong.Kong, *kong.Context, error) {
 	args = slices.Clone(args)
+	opts = append(opts, withoutOtherCommands(args)...)
 	corrected := map[string][]string{}
 	for {
 		*c = CLI{}
