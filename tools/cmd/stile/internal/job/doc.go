@@ -49,9 +49,9 @@
 // # The cost of a search
 //
 // A machine may run hundreds of jobs, so on Linux the usual job never reads the entries of older processes. While it
-// runs, Run and the guard look only at its known processes and at new pids, see members.follow. When the command has
-// exited, Run asks the kernel whether it has a child left, see members.noteExtinction. The whole table is read before
-// a signal, and for leftovers.
+// runs, Run and the guard look at its known processes, and at new pids if one of these processes has used CPU time,
+// see members.follow. When the command has exited, Run asks the kernel whether it has a child left, see
+// members.noteExtinction. The whole table is read before a signal, and for leftovers.
 //
 // # Processes that can be missed
 //

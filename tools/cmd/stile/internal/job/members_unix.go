@@ -54,8 +54,12 @@ type members struct {
 	groupEnded bool            // the number of the command's group may be reused now
 	known      map[int]process // the command's descendants at the latest search, by pid; daemons too
 	extinct    bool            // see noteExtinction
-	recent     recentPIDs      // see follow
 	listedAt   time.Time       // the latest search of the whole table, on the machine's clock
+
+	// These belong to follow.
+	recent   recentPIDs
+	cpuTimes map[int]int64 // by pid, before the latest search for which a process had run
+	owedUpTo int           // the latest pid after that search; 0 once it has been looked at
 
 	// These are sets of sessions.
 	unrelated map[int]bool // no descendant is in them, so searches skip them

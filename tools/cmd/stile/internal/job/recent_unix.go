@@ -4,6 +4,7 @@ package job
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"time"
 )
@@ -22,6 +23,9 @@ type recentPIDs struct {
 	// unused are the pids that the latest look has found no process for. A fork takes its pid before
 	// the process is visible, so they are looked at twice.
 	unused []int
+
+	skipped   int // see skip; 0 after a look
+	skippedAt time.Time
 }
 
 // pidsFrom begins with a process that was started at the given time.
@@ -54,26 +58,54 @@ func (r *recentPIDs) look(last int, now time.Time, jobGroups map[int]bool, group
 	return pids, true
 }
 
-// follow is findDaemons for the regular searches. Its cost doesn't grow with the process table.
+// skip passes over pids that the job has not taken, because it has not run. It stays one call behind,
+// because the kernel adds to the CPU time of a running process only at its next tick.
+func (r *recentPIDs) skip(last int, now time.Time) {
+	if r.skipped != 0 {
+		*r = pidsFrom(r.skipped+1, r.skippedAt)
+	}
+	r.skipped, r.skippedAt = last, now
+}
+
+// follow is findDaemons for the regular searches. A job can change only if one of its processes runs, so an idle job
+// costs the same on any machine. Otherwise the cost grows with the new pids, and not with the process table.
 func (m *members) follow() {
-	if !m.searchRecent() {
-		m.search()
+	m.noteGroupEnd()
+	last := lastPID()
+	cpuTimes := map[int]int64{m.command.pid: cpuTimeOf(m.command.pid)}
+	for pid := range m.known {
+		cpuTimes[pid] = cpuTimeOf(pid)
+	}
+	systemTells := last > 0 && cpuTimeOf(os.Getpid()) > 0
+	switch {
+	case !systemTells || !maps.Equal(cpuTimes, m.cpuTimes):
+		m.cpuTimes = cpuTimes
+		m.searchUpTo(lastPID(), machineTime())
+		m.owedUpTo = lastPID()
+	case m.owedUpTo != 0: // a new process may have forked during that search, and exited before it was seen
+		m.searchUpTo(m.owedUpTo, m.recent.lookedAt)
+		m.owedUpTo = 0
+	default:
+		m.recent.skip(last, machineTime())
 	}
 	m.noteDaemons()
 }
 
-// searchRecent is search among the known processes and the new pids. It reports whether that was enough.
-func (m *members) searchRecent() bool {
-	if m.session < 0 {
-		return false
+// searchUpTo is search, as cheap as possible. last was the latest pid at the given time.
+func (m *members) searchUpTo(last int, at time.Time) {
+	if m.session < 0 || !m.searchRecent(last, at) {
+		m.search()
 	}
-	m.noteGroupEnd()
+}
+
+// searchRecent is search among the known processes and the new pids. It reports whether that was enough.
+func (m *members) searchRecent(last int, at time.Time) bool {
 	groups := map[int]bool{m.command.pid: true, m.firstGroup(): true}
 	for _, p := range m.known {
 		groups[p.group] = true
 		groups[p.pid] = true // it may have founded a group since
 	}
-	pids, ok := m.recent.look(lastPID(), machineTime(), groups, groupOf)
+	pids, ok := m.recent.look(last, at, groups, groupOf)
 	if !ok {
 		return false
 	}

@@ -78,3 +78,16 @@ func TestAnyPIDMayBeNew(t *testing.T) {
 		}
 	}
 }
+
+func TestSkipStaysOneCallBehind(t *testing.T) {
+	now := time.Unix(100, 0)
+	recent := pidsFrom(1000, now)
+	for _, last := range []int{5000, 300, 400, 402} { // the pids wrap around
+		now = now.Add(pidsLast / 2)
+		recent.skip(last, now)
+	}
+	got, _ := recent.look(403, now, nil, func(pid int) int { return pid })
+	if !slices.Equal(got, []int{401, 402, 403}) {
+		t.Errorf("the look gives %v, want the pids after 400", got)
+	}
+}

@@ -14,13 +14,15 @@ func (stopRight) signalAtClose(int) error { return nil }
 
 func becomeSubreaper() bool { return false }
 
-// Every search reads the whole process table here, so it needs none of the next four functions.
+// Every search reads the whole process table here, so it needs none of the next five functions.
 
 func lastPID() int { return 0 }
 
 func processesWith([]int) ([]process, error) { return nil, errors.ErrUnsupported }
 
 func listPIDs() ([]int, error) { return nil, errors.ErrUnsupported }
+
+func cpuTimeOf(int) int64 { return -1 }
 
 func isChild(int) bool { return true }
 

@@ -85,6 +85,17 @@ func lastPID() int {
 	return pid
 }
 
+// cpuTimeOf returns for how many nanoseconds the threads of a process have run, or -1 if there is no such process.
+func cpuTimeOf(pid int) int64 {
+	const scheduled = 2 // with the pid, it makes the number that clock_getcpuclockid(3) returns
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|scheduled), &used)
+	if err != nil {
+		return -1
+	}
+	return used.Nano()
+}
+
 // isChild reports whether a process may be a child of this one. It reaps none.
 func isChild(pid int) bool {
 	var info unix.Siginfo
