@@ -33,7 +33,7 @@ var digests = map[string]string{
 	"1.14.0": "85480ae549f94c75444d5a8794bcaa0b3c57d2d33844acfb2a85483fd636450e",
 	"1.15.0": "a006e3adc1d18fdeedcafbec84e14b153570820a06c4eac806dd523783ed4b07",
 	"1.16.0": "df25914815f229f66a594c5a203187b87b485a42734c09ca1c7e6b0f290fce3f",
-	"1.17.0": "28aba4481ef17ea069086ec8742458452accc5ae554b7f4a6abfcdb3ec040b81",
+	"1.17.0": "e2f31256acc42766f08e279117df8f465d56e3c274a12ffcf8269016b3d9143d",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
