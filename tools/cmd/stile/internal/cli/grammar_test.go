@@ -15,8 +15,8 @@ func TestAJobHasOnlyItsOwnGrammar(t *testing.T) {
 		if commands := len(parser.Model.Children); commands != 1 {
 			t.Errorf("%s: the grammar has %d commands, want 1", line, commands)
 		}
-		err = checkEnviron(parser.Model, []string{"STILE_ADDRS=a", "STILE_PREFIX=b"}, io.Discard)
-		if err == nil || !strings.Contains(err.Error(), "no variable for --prefix") {
+		err = checkEnviron(parser.Model, []string{"STILE_ADDRS=a", "STILE_SOFT=1"}, io.Discard)
+		if err == nil || !strings.Contains(err.Error(), "no variable for --soft") {
 			t.Errorf("%s: a variable for the flag of another command gives %v", line, err)
 		}
 	}
