@@ -45,6 +45,8 @@ const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const LONGEST_SLEEP = 3_600_000;
+/** After so many calls the node gets work. With one write for a whole crowd, the client and the node would wait for each other. */
+const STEPS_FOR_WRITE = 32;
 
 /** The sockets of a connection. Without TLS they are the same. */
 interface Link {
@@ -155,8 +157,13 @@ export class Driver {
 
 	private runPostponed(): void {
 		while (this.postponed.length > 0) {
+			let steps = 0;
 			for (const step of this.postponed.splice(0)) {
 				step();
+				steps++;
+				if (steps % STEPS_FOR_WRITE === 0) {
+					this.flush();
+				}
 			}
 		}
 	}
@@ -319,7 +326,7 @@ export class Driver {
 		this.runReports();
 	}
 
-	/** Everything that this turn of the event loop sends goes out together. */
+	/** What this turn of the event loop sends goes out together, apart from a crowd of calls. */
 	private flushSoon(): void {
 		this.flushes = true;
 		const since = monotonic();
