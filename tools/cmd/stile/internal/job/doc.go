@@ -67,6 +67,7 @@
 //     environment or runs as another user.
 //   - If Run is killed with SIGKILL, the guard can miss a process that is less than a second old.
 //     This happens only if the process has cleared its environment, is outside the command's own
-//     process group, and has lost its parent.
+//     process group, and has lost its parent. Such a process can be older if its parents have forked and
+//     exited during two searches in a row.
 //   - In the caller's group, Run misses the processes of other users if /proc hides them (hidepid).
 package job
