@@ -226,7 +226,7 @@ func TestOrdersWhileThingsAreDown(t *testing.T) {
 	}
 	more("they go on after the database has cut them off", number(t, db, shipments))
 	node.Kill(0)
-	time.Sleep(6 * time.Second) // they try for 5 s
+	time.Sleep(11 * time.Second) // they try for 10 s
 	node.Start(0)
 	more("they go on with the node", number(t, db, shipments))
 	for _, p := range programs {
