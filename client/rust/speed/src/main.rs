@@ -221,9 +221,6 @@ fn redis_version() -> &'static str {
 
 fn main() -> Result<()> {
     println!("redis-rs {}", redis_version());
-    #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]
-    let provider = rustls::crypto::ring::default_provider();
-    provider.install_default().map_err(|_| "rustls has a provider already")?;
     let runtime = Runtime::new()?;
     let (mut shared, mut own) = (HashMap::new(), HashMap::<_, Vec<Own>>::new());
     for line in std::io::stdin().lines() {
