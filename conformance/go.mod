@@ -11,7 +11,7 @@ require (
 	github.com/google/go-cmp v0.7.0
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
 	github.com/stile-lock/stile/client v0.0.0-20270109061220-11c4d608317e
-	github.com/stile-lock/stile/features v0.0.0-20270108085736-efff09e23c72
+	github.com/stile-lock/stile/features v0.0.0-20270109132820-bb1f3c79315c
 	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 )
 
