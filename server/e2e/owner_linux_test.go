@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -34,10 +35,14 @@ func ownerOf(t *testing.T, path string) uint32 {
 
 func wantFilesOfService(t *testing.T, dir string) {
 	t.Helper()
-	must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		must(t, err)
+		info, err := entry.Info()
+		must(t, err)
+		// The kill may come between the creation of this file and its change of owner. No node opens it again.
+		isUnborn := strings.HasPrefix(entry.Name(), "epoch.new-") && info.Size() == 0
 		owner := ownerOf(t, path)
-		if owner != serviceUser {
+		if owner != serviceUser && !isUnborn {
 			t.Errorf("%s belongs to user %d", path, owner)
 		}
 		return nil
