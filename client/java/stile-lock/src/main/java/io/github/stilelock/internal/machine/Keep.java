@@ -154,7 +154,8 @@ public final class Keep extends FollowUp {
 
   /** Returns how long before its period a record ends. */
   private long millisTooShort(Answer answer, long now) {
-    return (endsAt - now) / Timers.MILLISECOND - answer.leaseMillis();
+    long wanted = endsAt == Timers.NEVER ? leaseMillis : (endsAt - now) / Timers.MILLISECOND;
+    return wanted - answer.leaseMillis();
   }
 
   private UnsupportedException shortRecord(long millis) {
