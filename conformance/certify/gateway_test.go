@@ -35,7 +35,8 @@ var notForHTTP = map[string]string{
 		13.8-wait-over 13.12-still-owed 13.13-misfit/limit`,
 	"the first copies come sooner than 200 ms, as a standby learns of a failover at once": `13.6-cancel-pace 13.12-pace`,
 	"it settles the nonce by a request without a wait, which needs no cancel":             `13.6-cancel-after-timeout 13.6-lost-request`,
-	"the node remembers no renewal, so the caller always renews with the same lease":      `13.11-shorter-keep 13.11-unanswered-* 13.11-capped 13.11-two-keeps 13.11-history`,
+	"the node remembers no renewal, so the caller always renews with the same lease": `
+		13.11-shorter-keep 13.11-unanswered-* 13.11-capped 13.11-two-keeps 13.11-history 13.11-one-lowered/when-sent`,
 	"it is left to the caller": `13.11-keep-too-late 13.11-release* 13.15-secret 13.18-* 13.20-watch* 13.21-* 13.22-* 13.23-* 13.31-*`,
 }
 
