@@ -187,6 +187,32 @@ func TestAnOutageEndsEachCallWithNoConnection(t *testing.T) {
 	}
 }
 
+func TestACallThatDoesNotQueueIsNotHeldUpByOneThatAwaitsARestart(t *testing.T) {
+	for name, call := range map[string]func(*Client) error{
+		"a try":     func(c *Client) error { _, err := c.TryAcquire(bg, "k"); return err },
+		"RunIfFree": func(c *Client) error { _, err := c.RunIfFree(bg, "k", noWork); return err },
+	} {
+		virtual(t, func(w *world) {
+			s := w.server("n0:1", obliging)
+			c := w.client("n0:1")
+			synctest.Wait()
+			s.stop()
+			queued := make(chan error, 1)
+			go func() {
+				_, err := c.Acquire(bg, "k")
+				queued <- err
+			}()
+			time.Sleep(time.Second)
+			err := call(c)
+			if !errors.Is(err, ErrNoConnection) || w.ms() > 1200 {
+				t.Errorf("%s: after %d ms, the error is %v", name, w.ms(), err)
+			}
+			s.listen()
+			check(t, <-queued)
+		})
+	}
+}
+
 func TestServersThatDropEachConnectionDoNotKeepACallGoing(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("n0:1", resetting)

@@ -193,6 +193,10 @@ func (a *acquire) onLimit() {
 		a.fail(ErrNoConnection) // as if it had not waited for the restart
 		return
 	}
+	if a.isHeldUpByRestart() {
+		a.fail(ErrNoConnection)
+		return
+	}
 	if a.tryGoesOn() {
 		a.limitAt = min(now+answerGrace, a.began+tryFor)
 		return

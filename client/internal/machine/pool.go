@@ -212,6 +212,11 @@ func (p *pool) mayBeRestarting() bool {
 	return isRecent && !slices.ContainsFunc(p.endpoints, answers)
 }
 
+// isUnreachable reports whether the last dial of every address has failed.
+func (p *pool) isUnreachable() bool {
+	return !slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return e.failures == 0 })
+}
+
 // needsTLS reports whether every address is refused, because the secret would leave this machine in clear text
 // (SPEC.md 13.35). No wait cures that.
 func (p *pool) needsTLS() bool {

@@ -256,6 +256,13 @@ func (a *acquire) awaitsRestart() bool {
 	return queues && !a.m.settings.RetriesUnreachable && a.m.pool.mayBeRestarting()
 }
 
+// isHeldUpByRestart reports whether the call does not queue, and would have failed already, were it not behind a call
+// that awaits a restart (SPEC.md 13.7 and 13.17).
+func (a *acquire) isHeldUpByRestart() bool {
+	failsAtOnce := a.Wait < 0 && !a.Redials && !a.m.settings.RetriesUnreachable
+	return failsAtOnce && a.state == acquireBehind && a.m.pool.mayBeRestarting() && a.m.pool.isUnreachable()
+}
+
 func (a *acquire) awaitConnection() {
 	a.state = acquireAwaitsConnection
 	a.m.acquires.awaitingConnection.push(&a.waitLink, a)

@@ -7,6 +7,8 @@ from test_values import begin
 from world import Answer, Server, World
 
 import stile_lock as stile
+from stile_lock._machine import wire
+from stile_lock._machine.acquire import Acquire
 from stile_lock._machine.query import Look
 from stile_lock._machine.several import AcquireAll
 
@@ -158,6 +160,22 @@ def test_an_outage_ends_each_call_with_no_connection(
     call = begin(world, Look(world.machine, b"k")) if name == "holder" else world.acquire("k", wait)
     assert world.ends(call, takes + 0.27) > takes - 0.01
     assert isinstance(call.error, stile.NoConnection)
+
+
+@pytest.mark.parametrize("skips", [False, True])
+def test_a_call_that_does_not_queue_is_not_held_up_by_one_that_awaits_a_restart(skips: bool) -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    server.goes_down()
+    queued = world.acquire("k")
+    world.run(1)
+    call = Acquire(world.machine, b"k", wire.NO_QUEUE, 30_000)
+    call.until_served = skips
+    world.ends(begin(world, call), 0.21)
+    assert isinstance(call.error, stile.NoConnection)
+    server.up = True
+    world.run(0.6)
+    assert queued.grant
 
 
 def test_servers_that_drop_each_connection_do_not_keep_a_call_going() -> None:

@@ -154,6 +154,22 @@ test("an outage ends each call with NoConnectionError", () => {
 	}
 });
 
+test("a call that does not queue is not held up by one that awaits a restart", () => {
+	for (const skips of [false, true]) {
+		const world = new World(1);
+		const server = world.server(1);
+		server.down();
+		const queued = world.acquire("k");
+		world.run(1000);
+		const caller = world.acquire("k", { wait: -1, skips });
+		world.run(210);
+		assert.ok(caller.error instanceof NoConnectionError, String(caller.error));
+		server.dials = "accepts";
+		world.run(600);
+		assert.ok(queued.grant, String(queued.error));
+	}
+});
+
 test("servers that drop each connection do not keep a call going", () => {
 	const world = new World(1);
 	world.server(1).script = but("A", () => "reset");

@@ -471,6 +471,9 @@ impl Acquire {
         if self.pending().is_none() && self.awaits_restart(m) {
             return self.fail_unconnected(m); // As if it had not waited for the restart.
         }
+        if self.is_held_up_by_restart(m) {
+            return self.fail_unconnected(m);
+        }
         if self.options.awaits_answer {
             return self.await_answer_or_time_out(m);
         }

@@ -96,6 +96,11 @@ impl Pool {
         lost_at.is_some_and(|at| now < at + RESTART_FOR) && !self.regular().any(answers)
     }
 
+    /// Whether the last dial of every address has failed.
+    pub fn is_unreachable(&self) -> bool {
+        self.regular().all(|endpoint| endpoint.failed_dials > 0)
+    }
+
     /// Returns the endpoints that have the address of a connection, its own included.
     pub fn siblings(&self, id: ConnId) -> impl Iterator<Item = &Endpoint> {
         let own = self.endpoints.iter().find(|endpoint| endpoint.id() == Some(id));

@@ -143,3 +143,20 @@ async fn outage_ends_each_call_with_no_connection() {
         assert!((ms(millis)..=ms(millis + 280)).contains(&took), "{name}: {took:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn call_that_does_not_queue_is_not_held_up_by_one_that_awaits_a_restart() {
+    let (cluster, client) = Cluster::start().await;
+    sleep(ms(10)).await;
+    cluster.kill_all();
+    let others = async {
+        sleep(ms(1000)).await;
+        let skipping = client.acquire("k").run_if_free(async |_| crate::Result::Ok(()));
+        assert_eq!(kind(takes(200, skipping).await), ErrorKind::NoConnection);
+        let trying = client.acquire("k").if_free();
+        assert_eq!(kind(takes(200, trying).await), ErrorKind::NoConnection);
+        cluster.state().down.clear();
+    };
+    let (queued, ()) = tokio::join!(client.acquire("k"), others);
+    drop(queued.unwrap());
+}

@@ -296,6 +296,14 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		return queues && this.machine.retryForMs === undefined && this.machine.pool.mayBeRestarting(now);
 	}
 
+	/** Whether the call does not queue, and would have failed already, were it not behind a call that awaits a restart. */
+	private isHeldUpByRestart(now: number): boolean {
+		const { pool, retryForMs } = this.machine;
+		const failsAtOnce = this.triesOnce && retryForMs === undefined;
+		const isBehind = !this.request && this.order.unsent.first !== this.turn;
+		return failsAtOnce && isBehind && pool.mayBeRestarting(now) && pool.isUnreachable;
+	}
+
 	protected override mayAsk(conn: Conn): boolean {
 		return super.mayAsk(conn) && this.mayRepeat(conn);
 	}
@@ -601,6 +609,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private onLimit(now: number): void {
 		if (!this.request && this.awaitsRestart(now)) {
 			this.fail(this.unserved(false), now); // as if it had not waited for the restart
+			return;
+		}
+		if (this.isHeldUpByRestart(now)) {
+			this.fail(this.unserved(false), now);
 			return;
 		}
 		const goesOn = this.awaitsNode ? this.stillAwaitsNode(now) : this.awaitsAnswer && this.stillAwaitsAnswer(now);

@@ -217,6 +217,12 @@ class Acquire(Routed):
         queues = not self.tries_once and not self.is_internal
         return queues and self.machine.retry_for is None and self.machine.pool.may_be_restarting(now)
 
+    def _is_held_up_by_restart(self, now: float) -> bool:
+        """Whether it does not queue, and would have failed already, were it not behind a call that awaits a restart."""
+        pool = self.machine.pool
+        fails_at_once = self.tries_once and self.machine.retry_for is None
+        return fails_at_once and self._place.parked and pool.may_be_restarting(now) and pool.is_unreachable()
+
     def _follows_release(self, now: float) -> bool:
         """On another connection the acquire could overtake the release, and find the key held."""
         conn = self.machine.released_on(self.key)
@@ -574,6 +580,8 @@ class Acquire(Routed):
         refused = refused or self._place.refused_at is not None
         if not request and self._awaits_restart(now):
             self._fail_unserved(False, now)  # as if it had not waited for the restart
+        elif self._is_held_up_by_restart(now):
+            self._fail_unserved(False, now)
         elif self._waits_for_node:
             self._await_node(refused, now)
         elif self.until_served and (request or self._asked):

@@ -59,6 +59,10 @@ class Pool:
         is_connected = any(e.conn and e.conn.live for e in self.endpoints)
         return is_recent and not is_connected and not self.refuses_secret()
 
+    def is_unreachable(self) -> bool:
+        """Whether the last dial of every address has failed."""
+        return all(endpoint.failures > 0 for endpoint in self.endpoints)
+
     def needs_tls(self) -> bool:
         """Whether every address is refused, because the secret would leave this machine in clear text."""
         return all(endpoint.why == NEEDS_TLS for endpoint in self.endpoints)

@@ -320,6 +320,15 @@ impl Acquire {
         queues && m.settings.retry_for.is_none() && m.pool.may_be_restarting(m.now)
     }
 
+    /// Whether the call does not queue, and would have failed already, were it not behind a call
+    /// that awaits a restart.
+    pub(super) fn is_held_up_by_restart(&self, m: &Machine) -> bool {
+        let fails_at_once =
+            self.options.wait == Some(Duration::ZERO) && m.settings.retry_for.is_none();
+        let is_behind = self.calls(m).is_some_and(|calls| calls.holds_back(self.id));
+        fails_at_once && is_behind && m.pool.may_be_restarting(m.now) && m.pool.is_unreachable()
+    }
+
     /// Returns `false` if the acquire has nothing left to wait for.
     fn plan_next_round(&mut self, is_connected: bool, is_dialling: bool, m: &Machine) -> bool {
         let pause = if is_connected && is_dialling { MAX_BACKOFF } else { backoff(self.rounds) };

@@ -286,6 +286,17 @@ public final class Acquire extends Seeker<Grant> {
     return queues && machine.settings.retryFor() == null && machine.pool.mayBeRestarting(now);
   }
 
+  /**
+   * Whether the call does not queue, and would have failed already, were it not behind a call that
+   * awaits a restart.
+   */
+  private boolean isHeldUpByRestart(long now) {
+    boolean failsAtOnce =
+        terms.waitMillis() == Wire.NO_QUEUE && machine.settings.retryFor() == null;
+    boolean isDown = machine.pool.mayBeRestarting(now) && machine.pool.isUnreachable();
+    return failsAtOnce && isDown && line().holdsBack(this);
+  }
+
   private void send(Conn connection, long now) {
     long waitMillis = batch != null ? Wire.NO_QUEUE : terms.waitMillis();
     if (waitMillis > 0) {
@@ -532,6 +543,10 @@ public final class Acquire extends Seeker<Grant> {
     }
     if (pending == null && awaitsRestart(now)) {
       route.failUnconnected(now); // As if it had not waited for the restart.
+      return;
+    }
+    if (isHeldUpByRestart(now)) {
+      route.failUnconnected(now);
       return;
     }
     if (pending != null && tryGoesOn(pending, now)) {

@@ -25,6 +25,11 @@ final class Order {
     return entry == null ? null : entry.getValue();
   }
 
+  /** Whether an earlier call has no request out, so that this one can't look for a connection. */
+  boolean holdsBack(Acquire acquire) {
+    return unsent.lowerKey(acquire.number()) != null;
+  }
+
   /** The call needs a request, and sends it in its turn. */
   void await(Acquire acquire, long now) {
     sent.remove(acquire.number());

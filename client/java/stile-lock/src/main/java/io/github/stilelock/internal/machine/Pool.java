@@ -69,6 +69,11 @@ public final class Pool {
     return isRecent && endpoints.stream().noneMatch(e -> e.live() != null || e.isUnauthorized());
   }
 
+  /** Whether the last dial of every address has failed. */
+  boolean isUnreachable() {
+    return endpoints.stream().allMatch(Endpoint::hasFailed);
+  }
+
   /** Whether every address is refused, because the secret needs TLS: SPEC.md 13.35. */
   public boolean needsTls() {
     for (Endpoint endpoint : endpoints) {

@@ -9,6 +9,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Calls during routine events: SPEC.md 13.7. Each client has the same tests. */
 class RoutineTest {
@@ -161,6 +162,23 @@ class RoutineTest {
     assertThat(call.result()).isNotDone();
     world.run(270);
     assertThat(World.failure(call.result())).isInstanceOf(NoConnectionException.class);
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void aCallThatDoesNotQueueIsNotHeldUpByOneThatAwaitsARestart(boolean skips) {
+    var world = new World(1);
+    World.Server server = world.servers.get(0);
+    server.crash();
+    Acquire queued = world.start(terms(Wire.NO_LIMIT));
+    world.run(1000);
+    Terms terms = terms(Wire.NO_QUEUE);
+    Acquire call = world.start(skips ? terms.ifFree() : terms);
+    world.run(210);
+    assertThat(World.failure(call.result())).isInstanceOf(NoConnectionException.class);
+    server.recover();
+    world.run(600);
+    assertThat(queued.isGranted()).isTrue();
   }
 
   @Test
