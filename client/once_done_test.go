@@ -118,6 +118,27 @@ func TestRecordIsSentUntilTheLeaseEnds(t *testing.T) {
 	}
 }
 
+func TestRecordThatEndsLongBeforeItsPeriodIsReported(t *testing.T) {
+	for lease, isShort := range map[int]bool{56: false, 54: true} {
+		virtual(t, func(w *world) {
+			s := w.nodeServer("n0:5625", newNode(), values)
+			_, err := w.client("n0:5625").RunOnce(bg, "k", Every(time.Minute), func(_ context.Context, l *Lock) error {
+				s.script(func(c *sconn, _ request4) { c.send("F k %d %d", l.Token(), lease) })
+				return nil
+			})
+			if isShort {
+				wantNotRecorded(t, err)
+			} else {
+				check(t, err)
+			}
+			time.Sleep(time.Second)
+			if len(s.seen("R")) > 0 {
+				t.Errorf("the server read %v", s.seen("FR"))
+			}
+		})
+	}
+}
+
 func wantNotRecorded(t *testing.T, err error) {
 	t.Helper()
 	_, ofClient := errors.AsType[*Error](err)

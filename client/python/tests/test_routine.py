@@ -10,6 +10,7 @@ import stile_lock as stile
 from stile_lock._machine import wire
 from stile_lock._machine.acquire import Acquire
 from stile_lock._machine.query import Look
+from stile_lock._machine.record import Finish
 from stile_lock._machine.several import AcquireAll
 
 
@@ -184,3 +185,17 @@ def test_servers_that_drop_each_connection_do_not_keep_a_call_going() -> None:
     call = world.acquire("k")
     world.ends(call, 10.3)
     assert isinstance(call.error, stile.NoConnection)
+
+
+@pytest.mark.parametrize(("lease", "is_short"), [(56, False), (54, True)])
+def test_a_record_that_ends_long_before_its_period_is_reported(lease: int, is_short: bool) -> None:
+    world = connected("s1:1")
+    server = world.servers["s1:1"]
+    grant = world.hold("k")
+    server.on["F"] = f"F k {grant.token} {lease}"
+    record = Finish(grant, world.now + 60, b"done")
+    grant.leave(record, world.now)
+    world.run(1)
+    assert record.done
+    assert isinstance(record.error, stile.Unsupported) if is_short else record.error is None
+    assert [line[0] for line in server.received] == ["A", "F"]

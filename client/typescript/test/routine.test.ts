@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoActiveError, NoConnectionError, NotGrantedError } from "../src/index.js";
+import { Keep } from "../src/machine/keep.js";
 import { Tries } from "../src/machine/several.js";
 import { but, type Server, serve, World } from "./world.js";
 
@@ -176,4 +177,24 @@ test("servers that drop each connection do not keep a call going", () => {
 	const caller = world.acquire("k");
 	world.run(10_300);
 	assert.ok(caller.error instanceof NoConnectionError || caller.error instanceof NoActiveError, String(caller.error));
+});
+
+test("a record that ends long before its period is reported", () => {
+	for (const [lease, error] of [
+		[56, undefined],
+		[54, "UnsupportedError"],
+	] as const) {
+		const world = new World(1);
+		const { call } = world.acquire("k");
+		world.run(10);
+		const { grant } = call;
+		assert.ok(grant);
+		world.server(1).script = but("F", () => `F k ${grant.token} ${lease}`);
+		const record = new Keep(grant, 60_000, () => {}, "done");
+		world.act(() => grant.finish(record, world.now));
+		world.run(1000);
+		assert.ok(record.done);
+		assert.equal(record.error?.name, error);
+		assert.deepEqual(world.seen("R"), []);
+	}
 });

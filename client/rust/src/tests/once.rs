@@ -193,6 +193,23 @@ async fn caller_that_has_waited_does_not_shorten_the_period() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn record_that_ends_long_before_its_period_is_reported() {
+    for (lease, is_short) in [(56_000, false), (54_000, true)] {
+        let (cluster, client) = Cluster::start().await;
+        cluster.state().table.max_record = Some(ms(lease));
+        match client.acquire("report").run_once(ms(60_000), nothing).await.unwrap() {
+            Outcome::Unrecorded((), error) if is_short => {
+                assert_eq!(error.kind(), ErrorKind::Unsupported);
+                assert!(error.to_string().contains(UNRECORDED), "{error}");
+            }
+            outcome => assert!(!is_short && matches!(outcome, Outcome::Ran(())), "{outcome:?}"),
+        }
+        sleep(ms(1000)).await;
+        assert!(cluster.holder("report").is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn record_is_sent_until_the_lease_ends() {
     for (outage, is_recorded) in [(25_000, true), (31_000, false)] {
         let (cluster, client) = Cluster::start().await;

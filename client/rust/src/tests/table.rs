@@ -53,6 +53,7 @@ pub struct Table {
     /// No renewal reaches beyond this, as under an account's `max-hold`.
     pub keeps_until: Option<Instant>,
     pub max_lease: Option<Duration>,
+    pub max_record: Option<Duration>,
     /// Lines to send, each with its connection.
     pub answers: Vec<(usize, String)>,
 }
@@ -145,11 +146,12 @@ impl Table {
                 key.end_grant_if(|_| true);
                 self.answers.push((conn, fields.join(" ")));
             }
-            ["F", _, _, lease] => {
+            ["F", _, token, lease] => {
                 let holder = key.holder.as_mut().unwrap();
                 (holder.value, holder.is_record) = (value, true);
-                holder.until = Instant::now() + parse_lease(lease);
-                self.answers.push((conn, fields.join(" ")));
+                let lease = parse_lease(lease).min(self.max_record.unwrap_or(Duration::MAX));
+                holder.until = Instant::now() + lease;
+                self.answers.push((conn, format!("F {name} {token} {:.3}", lease.as_secs_f64())));
             }
             ["K", ..] if key.holder.as_ref().unwrap().is_record => {
                 self.answers.push((conn, format!("E K {name} not-held")));

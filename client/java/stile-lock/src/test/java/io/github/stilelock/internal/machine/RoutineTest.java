@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.UnsupportedException;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -190,5 +191,25 @@ class RoutineTest {
     world.run(10_300);
     assertThat(World.failure(call.result()))
         .isInstanceOfAny(NoConnectionException.class, NoActiveException.class);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"56, false", "54, true"})
+  void aRecordThatEndsLongBeforeItsPeriodIsReported(int lease, boolean isShort) {
+    var world = new World(1);
+    World.Server server = world.servers.get(0);
+    Acquire call = world.start(terms(Wire.NO_LIMIT));
+    world.run(10);
+    Grant grant = call.result().join();
+    server.answer("F", "F k " + grant.token + " " + lease);
+    var record = new Keep(world.machine, grant, 60_000, Keep.Purpose.FINAL, "done");
+    grant.finish(record.countedFrom(world.now), world.now);
+    world.run(1000);
+    if (isShort) {
+      assertThat(World.failure(record.result)).isInstanceOf(UnsupportedException.class);
+    } else {
+      assertThat(record.result).isCompleted();
+    }
+    assertThat(server.received("R")).isEmpty();
   }
 }
