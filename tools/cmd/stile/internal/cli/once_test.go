@@ -86,7 +86,7 @@ func TestPeriod(t *testing.T) {
 
 // What is left of a week says nothing about the lease that the next one needs.
 func TestPeriodTooLong(t *testing.T) {
-	tooLong := fmt.Errorf("%w: the period is 73h, but the servers let a key be held for 24h0m0s at most: raise their --max-lease or the account's max-lease", client.ErrInvalid)
+	tooLong := fmt.Errorf("%w: the period is 73h, but the servers let a key be held for 24h0m0s at most: raise the account's max-lease or, below cluster version 5, the servers' --max-lease", client.ErrInvalid)
 	badKey := fmt.Errorf("%w: the key is empty", client.ErrInvalid)
 	for _, test := range []struct {
 		every string
