@@ -30,8 +30,8 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // waits without limit.
 //
 // ran tells whether fn was called. Any error of fn is returned, also an [ErrTimeout]
-// for another key. The call waits for a slow answer and, without Wait, for a server as
-// [Client.Acquire] does, see [RetryFor]. It fails if no server has served it, because that says nothing about who holds the key.
+// for another key. The call waits for a slow answer. Without Wait, it rides out a failover, but a restart
+// only with [RetryFor]. It fails if no server has served it, because that says nothing about who holds the key.
 func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	p := c.paramsOf(opts)
 	if !p.hasWait {

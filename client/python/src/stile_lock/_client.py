@@ -562,7 +562,7 @@ class Client(BaseClient):
         """Runs work(lock) under the lock, unless the key is busy. Returns whether the work ran (SPEC.md 13.25).
 
         The call queues only if wait is given. It waits for a slow answer, also after the end of its wait. Without wait,
-        it looks for a server as long as any call does: see retry_for of the client. A busy key is no error. Raises what
+        it rides out a failover, but a restart only with retry_for of the client. A busy key is no error. Raises what
         lock and the work raise, and NotGranted if no server has served the call, since the key may then be free.
         """
         check_synchronous(work)

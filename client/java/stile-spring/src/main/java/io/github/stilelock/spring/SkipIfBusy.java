@@ -8,10 +8,9 @@ import java.lang.annotation.Target;
 
 /**
  * Skips a {@link WithLock} method, without an exception or a log line, if its key is busy. The call
- * waits for the key only if there is a {@link WithLock#waitFor}. Without one, it looks for an
- * active server as long as other calls do, which {@code stile.retry-for} sets. The call waits for a
- * slow answer, also beyond {@code waitFor}. If no active server answers in time, the call throws
- * (SPEC.md 13.25).
+ * waits for the key only if there is a {@link WithLock#waitFor}. Without one, it rides out a
+ * failover, but a restart only with {@code stile.retry-for}. The call waits for a slow answer, also
+ * beyond {@code waitFor}. If no active server answers in time, the call throws (SPEC.md 13.25).
  *
  * <p>This prevents overlapping runs, not repeated ones. With a cron schedule, use {@link
  * io.github.stilelock.Stile#runOnce}.
