@@ -1,9 +1,6 @@
 /** The testee of this client, for `stile-conformance client`: conformance/TESTEE.md has the contract. */
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import * as stile from "stile-lock";
 
 interface Asked {
@@ -45,9 +42,6 @@ const KINDS = new Map<unknown, string>([
 	[stile.UnsupportedError, "unsupported"],
 	[stile.ClosedError, "closed"],
 ]);
-
-setFlagsFromString("--expose-gc");
-const collectGarbage: () => void = runInNewContext("gc");
 
 let client: stile.Client;
 const locks = new Map<number, stile.Lock>();
@@ -179,11 +173,6 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 		case "block":
 			Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, asked.ms);
 			return { ok: true };
-		case "forget":
-			locks.delete(asked.lock);
-			await sleep(10); // what runs now may refer to the lock
-			collectGarbage();
-			return { ok: true };
 	}
 	const all = sets.get(asked.lock);
 	if (all && asked.do === "release") {
@@ -260,7 +249,6 @@ say({
 		"secret",
 		"limits",
 		"block",
-		"forget",
 		"fast_release",
 		"exit",
 		"renew",

@@ -115,9 +115,28 @@ export class Lock implements AsyncDisposable {
 
 	/**
 	 * Aborted when the lock is lost, with a LeaseLostError as the reason. In `lead` it is also aborted when the leader must
-	 * stop.
+	 * stop. Once you have read this property, the renewal goes on even if nothing refers to this object.
 	 */
 	get signal(): AbortSignal {
+		this.pin();
+		return this.#loss.signal;
+	}
+
+	/**
+	 * Keeps the renewal going without this object. V8 may free a variable after its last use, and work may have only the signal.
+	 *
+	 * @internal
+	 */
+	pin(): void {
+		this.#grant.handle = undefined;
+	}
+
+	/**
+	 * The signal for the client's own listeners, which must not pin the lock.
+	 *
+	 * @internal
+	 */
+	get lossSignal(): AbortSignal {
 		return this.#loss.signal;
 	}
 

@@ -12,6 +12,7 @@ export class LockSet implements AsyncDisposable {
 	readonly #loss = new AbortController();
 	readonly #overrun: Overrun;
 	#released: Promise<void> | undefined;
+	#isPinned = false;
 
 	/** @internal */
 	constructor(driver: Driver) {
@@ -37,8 +38,22 @@ export class LockSet implements AsyncDisposable {
 		return this.#tokens;
 	}
 
-	/** Aborted when any of the locks is lost, with a LeaseLostError as the reason. */
+	/**
+	 * Aborted when any of the locks is lost, with a LeaseLostError as the reason. Once you have read this property, the renewal
+	 * goes on even if nothing refers to this object.
+	 */
 	get signal(): AbortSignal {
+		if (!this.#isPinned) {
+			this.#isPinned = true;
+			for (const lock of this.#locks) {
+				lock.pin();
+			}
+		}
+		return this.#loss.signal;
+	}
+
+	/** @internal */
+	get lossSignal(): AbortSignal {
 		return this.#loss.signal;
 	}
 
@@ -102,7 +117,7 @@ async function allReleased(releases: Promise<void>[]): Promise<void> {
 }
 
 /** The listener must not refer to the set, or forgotten locks would never be collected. */
-function forward({ key, signal }: Lock, to: AbortController, overrun: Overrun): void {
+function forward({ key, lossSignal: signal }: Lock, to: AbortController, overrun: Overrun): void {
 	const tell = () => {
 		overrun.told(key);
 		to.abort(signal.reason);

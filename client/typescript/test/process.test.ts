@@ -89,6 +89,22 @@ test("a lock that is forgotten is not renewed, and the process hears of it", asy
 	assert.match(stderr, /StileWarning: lock "door" was never released/);
 });
 
+test("work that has only the signal keeps its lock", async () => {
+	await using server = await startTestServer({ leaseMs: 3000 });
+	const { stdout } = await run(
+		server.address,
+		`const signalOf = ({ signal }) => signal;
+		const signals = [await locks.acquire("door").then(signalOf), await locks.acquireAll(["a", "b"]).then(signalOf)];
+		await locks.acquireAll(["forgotten", "too"]).then(() => {});
+		await sleep(0);
+		gc();
+		await locks.acquire("forgotten");
+		console.log(signals.map(({ aborted }) => aborted).join());`,
+		"--expose-gc",
+	);
+	assert.equal(stdout, "false,false\n");
+});
+
 test("servers that answered while the event loop was blocked are not taken for dead", async () => {
 	await using server = await startTestServer();
 	const { stdout } = await run(

@@ -26,7 +26,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>This object owns the lock, so any thread may use and close it. The client renews the lease
  * until then, unless it was acquired {@linkplain LockOptions#withoutRenewal without renewal}. If
- * the object is garbage collected first, the client logs a warning and lets the lease run out.
+ * the object is garbage collected first, the client logs a warning and lets the lease run out. The
+ * JVM may collect it after the last use of its variable, unless you have called {@link #onLost}.
  *
  * <p>A lock is <em>lost</em> when its lease ends without a renewal, the server no longer knows it,
  * its {@linkplain LockOptions#withMaxHold maxHold} has passed, or the client is closed or has
@@ -134,11 +135,15 @@ public final class StileLock implements AutoCloseable {
   /**
    * Adds an action that runs once when the lock is lost, or right away if it already is. A release
    * does not run it. The action runs on a worker thread of the client and may block; its exceptions
-   * are logged. An action that refers to this object keeps it from being garbage collected, so it
-   * is renewed until it is closed.
+   * are logged. After this call, the renewal goes on even if nothing refers to this object.
    */
   public void onLost(Runnable action) {
     requireNonNull(action, "action");
+    handle.pin(this);
+    runAtLoss(action);
+  }
+
+  private void runAtLoss(Runnable action) {
     Log log = driver.log(); // The callback must not keep this object reachable.
     CompletableFuture<String> loss = lost();
     Runnable logged =
@@ -172,7 +177,7 @@ public final class StileLock implements AutoCloseable {
   void interruptAtLoss(Interrupter interrupter) {
     Runnable interrupt = interrupter::interrupt;
     handle.interruptWith(interrupt);
-    onLost(interrupt);
+    runAtLoss(interrupt);
   }
 
   /**

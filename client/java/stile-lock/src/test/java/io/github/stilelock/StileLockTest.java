@@ -6,6 +6,7 @@ import static org.awaitility.Awaitility.await;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -51,15 +52,29 @@ class StileLockTest extends WithServer {
 
   @Test
   void forgottenLockRunsOut() throws Exception {
+    locks.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(1)));
+    collectUntilFree("door");
+  }
+
+  @Test
+  void workThatOnlyListensForTheLossKeepsItsLock() throws Exception {
+    LockOptions options = DEFAULTS.withLease(Duration.ofSeconds(3));
     var lost = new CountDownLatch(1);
-    locks.acquire("door", DEFAULTS.withLease(Duration.ofSeconds(1))).onLost(lost::countDown);
+    locks.acquire("door", options).onLost(lost::countDown);
+    locks.acquireAll(List.of("a", "b"), options).onLost(lost::countDown);
+    locks.acquire("forgotten", options);
+    collectUntilFree("forgotten");
+    assertThat(List.of("door", "a", "b")).allMatch(node::isHeld);
+    assertThat(lost.getCount()).isOne();
+  }
+
+  private void collectUntilFree(String key) {
     await()
         .pollInterval(Duration.ofMillis(300))
         .until(() -> {
           System.gc();
-          return lost.getCount() == 0;
+          return !node.isHeld(key);
         });
-    awaitFree("door");
   }
 
   @Test

@@ -46,7 +46,7 @@ public final class Testee {
   private static final String HANDSHAKE =
       """
       {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
-      ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget",\
+      ["core","keep","ping","hello","resume","share","value","secret","limits","block",\
       "fast_release","exit","renew","enter"]}\
       """;
   private static final Map<Class<?>, String> ERRORS =
@@ -146,10 +146,6 @@ public final class Testee {
       }
       case "close" -> client.close();
       case "block" -> pauseJvm(number(request, "ms"));
-      case "forget" -> {
-        locks.remove(number(request, "lock"));
-        System.gc();
-      }
       default -> throw new UnsupportedOperationException(command);
     }
   }

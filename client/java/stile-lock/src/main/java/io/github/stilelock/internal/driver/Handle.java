@@ -15,8 +15,16 @@ public final class Handle extends WeakReference<Object> implements Renewal.Holde
   private volatile @Nullable Listener listeners;
   private volatile @Nullable Runnable interrupt;
 
+  @SuppressWarnings("UnusedVariable") // It only keeps the program's object reachable.
+  private volatile @Nullable Object pinned;
+
   public Handle(Object lock) {
     super(lock);
+  }
+
+  /** Keeps the program's object from being collected while the client has its grant. */
+  public void pin(Object lock) {
+    pinned = lock;
   }
 
   public void ownedBy(Thread owner) {
