@@ -25,7 +25,8 @@ import (
 // and [ErrNoActive] when no server could be reached or none serves, a
 // [*ServerError], [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrTooManyCalls], the
 // context's error, or [errors.ErrUnsupported] for an option that the servers
-// don't know.
+// don't know. If the context's deadline passes during a restart, or while a try waits
+// for a slow answer, the error also matches [ErrNoConnection] or [ErrTimeout].
 // Whatever the error, the caller does not hold the lock: a call that was given
 // up is cancelled at the server, and a grant that comes too late is given back.
 // The outcome is [DidNotHappen] when a server said so or nothing was sent, else

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,6 +90,9 @@ func TestATryThatIsGivenUpLeavesNoGrant(t *testing.T) {
 		defer cancel()
 		_, err := w.client("n0:1").TryAcquire(ctx, "k")
 		wantErr(t, err, context.DeadlineExceeded, MayHaveHappened)
+		if !errors.Is(err, ErrTimeout) || errors.Is(err, ErrBusy) {
+			t.Errorf("the error is %v, want one for a missing answer", err)
+		}
 		w.wantMs("it returned", 300)
 		time.Sleep(time.Second)
 		if len(s.seen("C")) == 0 {
@@ -182,6 +186,25 @@ func TestAnOutageEndsEachCallWithNoConnection(t *testing.T) {
 			late := w.ms() - began - test.ms
 			if !errors.Is(err, ErrNoConnection) || late < 0 || late > 260 {
 				t.Errorf("%s: %d ms late, the error is %v", name, late, err)
+			}
+		})
+	}
+}
+
+func TestADeadlineDuringARestartNamesTheOutage(t *testing.T) {
+	for _, keys := range [][]string{{"k"}, {"a", "b"}} {
+		virtual(t, func(w *world) {
+			s := w.server("n0:1", obliging)
+			c := w.client("n0:1")
+			synctest.Wait()
+			s.stop()
+			time.Sleep(time.Millisecond)
+			ctx, cancel := context.WithTimeout(bg, time.Second)
+			defer cancel()
+			_, err := c.AcquireAll(ctx, keys)
+			wantErr(t, err, context.DeadlineExceeded, DidNotHappen)
+			if !errors.Is(err, ErrNoConnection) || !strings.Contains(err.Error(), "n0:1") {
+				t.Errorf("%v: the error is %v", keys, err)
 			}
 		})
 	}

@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -295,7 +297,26 @@ func (a *acquire) awaitsLateAnswer() bool {
 	return a.AwaitsServer && a.Wait > 0 && a.m.now >= a.deadline && len(a.silent) > 0
 }
 
-func (a *acquire) abandon(_ *Call, reason error) { a.giveUp(reason) }
+// abandon ends the call for its caller. If the caller's deadline cuts a restart or a slow answer short, the error
+// also matches that of the call's own limit, which programs that go on without the lock look for.
+func (a *acquire) abandon(_ *Call, reason error) {
+	_, isDeadline := errors.AsType[timeoutError](reason)
+	switch {
+	case isDeadline && a.request == nil && a.awaitsRestart():
+		reason = fmt.Errorf("%w: %w", reason, ErrNoConnection)
+	case isDeadline && a.tryGoesOn() && a.m.now >= a.began+answerGrace:
+		a.search.endsUnserved = true
+		a.search.note(a.request.conn.endpoint, "no answer in time")
+		reason = fmt.Errorf("%w: %w", reason, ErrTimeout)
+	}
+	a.giveUp(reason)
+}
+
+// timeoutError is the kind of context.DeadlineExceeded.
+type timeoutError interface {
+	error
+	Timeout() bool
+}
 
 // giveUp ends the acquire without an answer.
 func (a *acquire) giveUp(reason error) {
@@ -330,9 +351,9 @@ func (a *acquire) failure(reason error) *Failure {
 	if a.history.mayHaveHappened {
 		f.Outcome = MayHaveHappened
 	}
-	f.Unserved = reason == ErrTimeout && (s.endsUnserved || a.state == acquireAwaitsConnection)
+	f.Unserved = errors.Is(reason, ErrTimeout) && (s.endsUnserved || a.state == acquireAwaitsConnection)
 	switch {
-	case f.Unserved || reason == ErrNoConnection || reason == ErrNoActive:
+	case f.Unserved || errors.Is(reason, ErrNoConnection) || reason == ErrNoActive:
 		f.Addrs = a.m.pool.describe(s.reasons)
 	case reason == ErrTimeout:
 		f.Addrs = slices.Clone(s.reasons)
