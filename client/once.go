@@ -17,6 +17,9 @@ import (
 // clocks and the starts of machines differ by.
 const onceWait = 5 * time.Second
 
+// restartPause is the time between two looks at the key while the servers may be restarting.
+const restartPause = 250 * time.Millisecond
+
 // leastMaximum is the least that any server has as its longest lease.
 const leastMaximum = 60 * time.Second
 
@@ -210,6 +213,10 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 	for {
 		asked := time.Now()
 		h, named, err := o.c.who(ctx, o.key, 0, protocol.NoQueue)
+		if errors.Is(err, ErrNoConnection) && o.awaitsRestart(ctx) {
+			o.c.pause(ctx, restartPause)
+			continue
+		}
 		if h == nil {
 			return OnceResult{}, err
 		}
@@ -238,6 +245,17 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 			return OnceResult{}, err
 		}
 	}
+}
+
+// awaitsRestart reports whether the call looks again, although no server can be reached.
+func (o *once) awaitsRestart(ctx context.Context) (awaits bool) {
+	next := time.Now().Add(restartPause)
+	deadline, hasDeadline := ctx.Deadline()
+	if next.After(o.waitEnds) || hasDeadline && !next.Before(deadline) {
+		return false
+	}
+	o.c.step(func(m *machine.Machine) { awaits = m.AwaitsRestart() })
+	return awaits
 }
 
 // checkLongest refuses a period that is longer than the servers' longest record, or with a share their longest lease.

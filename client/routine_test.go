@@ -191,6 +191,27 @@ func TestAnOutageEndsEachCallWithNoConnection(t *testing.T) {
 	}
 }
 
+func TestOnceRidesOutARestartWithinItsWait(t *testing.T) {
+	for _, test := range []struct {
+		outage time.Duration
+		opts   []Option
+		runs   bool
+	}{{time.Second, nil, true}, {6 * time.Second, nil, false}, {time.Second, []Option{RetryFor(0)}, false}} {
+		virtual(t, func(w *world) {
+			s := w.nodeServer("n0:1", newNode(), values)
+			c := w.client("n0:1", test.opts...)
+			synctest.Wait()
+			s.stop()
+			time.Sleep(time.Millisecond)
+			defer time.AfterFunc(test.outage, s.listen).Stop()
+			result, err := c.RunOnce(bg, "k", Every(time.Minute), noWork)
+			if result.Ran != test.runs || errors.Is(err, ErrNoConnection) == test.runs {
+				t.Errorf("%+v: the result is %+v, and the error %v", test, result, err)
+			}
+		})
+	}
+}
+
 func TestADeadlineDuringARestartNamesTheOutage(t *testing.T) {
 	for _, keys := range [][]string{{"k"}, {"a", "b"}} {
 		virtual(t, func(w *world) {

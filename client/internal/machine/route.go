@@ -253,14 +253,19 @@ func (a *acquire) endRound() {
 // awaitsRestart reports whether the call goes on by default, although no server can be reached (SPEC.md 13.7).
 func (a *acquire) awaitsRestart() bool {
 	queues := a.Wait >= 0 && a.query == nil && !a.IsInternal
-	return queues && !a.m.settings.RetriesUnreachable && a.m.pool.mayBeRestarting()
+	return queues && a.m.AwaitsRestart()
+}
+
+// AwaitsRestart reports whether the calls that queue now go on by default, although no server can be reached.
+func (m *Machine) AwaitsRestart() bool {
+	return !m.settings.RetriesUnreachable && m.pool.mayBeRestarting()
 }
 
 // isHeldUpByRestart reports whether the call does not queue, and would have failed already, were it not behind a call
 // that awaits a restart (SPEC.md 13.7 and 13.17).
 func (a *acquire) isHeldUpByRestart() bool {
-	failsAtOnce := a.Wait < 0 && !a.Redials && !a.m.settings.RetriesUnreachable
-	return failsAtOnce && a.state == acquireBehind && a.m.pool.mayBeRestarting() && a.m.pool.isUnreachable()
+	failsAtOnce := a.Wait < 0 && !a.Redials
+	return failsAtOnce && a.state == acquireBehind && a.m.AwaitsRestart() && a.m.pool.isUnreachable()
 }
 
 func (a *acquire) awaitConnection() {

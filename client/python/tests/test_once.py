@@ -106,6 +106,20 @@ def recorded_until(world: World) -> float:
     return datetime.fromisoformat(line.partition("until=")[2][:24]).timestamp() - OFFSET
 
 
+@pytest.mark.parametrize(("outage", "retry_for", "runs"), [(1, None, True), (6, None, False), (1, 0, False)])
+def test_once_rides_out_a_restart_within_its_wait(outage: float, retry_for: float | None, runs: bool) -> None:
+    world = World("s1:1", retry_for=retry_for)
+    Table(world)
+    world.run(0.01)
+    server = world.servers["s1:1"]
+    server.goes_down()
+    world.run(0.01)
+    world.later(outage, lambda: setattr(server, "up", True))
+    call = once(world, 60)
+    assert bool(succeed(world, call)) == runs
+    assert isinstance(call.error, stile.NoConnection) != runs
+
+
 def test_no_slot_is_skipped_when_the_starts_jitter() -> None:
     world = World("s1:1")
     Table(world)

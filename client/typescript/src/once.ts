@@ -13,6 +13,7 @@ const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
 const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
 const FAR_OFF = 30_000; // a record's clock that differs by more is reported
+const RESTART_PAUSE = 250; // between two looks while the servers may be restarting
 const NOT_RECORDED = "the job ran, but that is not recorded";
 
 /** What `runOnce` found. */
@@ -38,6 +39,8 @@ export interface JobHost<L extends JobLock> {
 	readonly retryForMs: number;
 	wall(): number;
 	monotonic(): number;
+	/** Whether the calls that queue now go on by default, although no server can be reached. */
+	awaitsRestart(): boolean;
 	/** `text` is the same for every job. */
 	warn(message: string, text: string): void;
 	warnOfLazyResult(warning: string): void;
@@ -97,11 +100,13 @@ export class Job<L extends JobLock> {
 		// Several holders can't be told by one record.
 		while ((this.options.share ?? 1) === 1) {
 			const sent = host.monotonic();
-			const holder = await host
-				.holder()
-				.catch((error) => (error instanceof UnsupportedError ? undefined : Promise.reject(error)));
-			if (holder === undefined) {
+			const holder = await host.holder().catch((error) => this.excuse(error));
+			if (holder === "unsupported") {
 				break;
+			}
+			if (holder === "restart") {
+				await host.sleep(RESTART_PAUSE);
+				continue;
 			}
 			const record = parseRecord(holder?.value);
 			if (holder && record) {
@@ -135,6 +140,18 @@ export class Job<L extends JobLock> {
 			}
 		}
 		return await this.runWithoutRecord();
+	}
+
+	/** Tells why the call goes on after a `W` that has failed, or throws its error. */
+	private excuse(error: unknown): "unsupported" | "restart" {
+		if (error instanceof UnsupportedError) {
+			return "unsupported";
+		}
+		const hasTime = this.host.monotonic() + RESTART_PAUSE <= this.waitEnds;
+		if (error instanceof NoConnectionError && hasTime && this.host.awaitsRestart()) {
+			return "restart";
+		}
+		throw error;
 	}
 
 	/** Adds an extra wait if the wait is over and no holder has shown a sign of life. `sent` is the time of the `W`. */

@@ -132,6 +132,7 @@ class Faulty {
 			retryForMs: 10_000,
 			wall: () => START + world.now + skew,
 			monotonic: () => world.now,
+			awaitsRestart: () => machine.awaitsRestart(world.now),
 			warn: (message) => this.warnings.push(message),
 			warnOfLazyResult: assert.fail,
 			sleep: (ms) => this.sleep(ms),
@@ -180,6 +181,25 @@ class Faulty {
 		};
 	}
 }
+
+test("a job rides out a restart within its wait", async () => {
+	for (const [outageMs, expected] of [
+		[1000, "ran"],
+		[6000, "NoConnectionError"],
+	] as const) {
+		const faulty = new Faulty(() => 1); // so the outage refuses dials
+		await faulty.runUntil(10);
+		faulty.outage(outageMs);
+		await faulty.runUntil(20);
+		const job = new Job(faulty.host("ann", 0), "job", 60_000, () => {}, {});
+		const ended = job.run().then(
+			({ outcome }) => outcome,
+			(error) => error.name,
+		);
+		await faulty.runUntil(10_000);
+		assert.equal(await ended, expected);
+	}
+});
 
 test("in 2,000 periods with outages, lost and late packets and failing jobs, each period has exactly one success", async () => {
 	const roll = dice(7);

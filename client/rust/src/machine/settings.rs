@@ -29,7 +29,12 @@ impl Machine {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
     }
 
-    /// Returns that time if the program has set it.
+    /// Whether the calls that queue now go on by default, although no server can be reached.
+    pub fn awaits_restart(&self) -> bool {
+        self.settings.retry_for.is_none() && self.pool.may_be_restarting(self.now)
+    }
+
+    /// Returns `retry_for` if the program has set it.
     pub fn chosen_retry_for(&self) -> Option<Duration> {
         self.settings.retry_for
     }

@@ -34,6 +34,24 @@ async fn record_tells_who_ran_and_ends_with_its_period() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn once_rides_out_a_restart_within_its_wait() {
+    for (outage, expected) in [(1000, Ok(true)), (6000, Err(ErrorKind::NoConnection))] {
+        let (cluster, client) = Cluster::start().await;
+        sleep(ms(10)).await;
+        cluster.kill_all();
+        sleep(ms(10)).await;
+        let restart = async {
+            sleep(ms(outage)).await;
+            cluster.state().down.clear();
+        };
+        let once = client.acquire("report").run_once(ms(60_000), nothing);
+        let (outcome, ()) = tokio::join!(once, restart);
+        let has_run = outcome.map(|outcome| matches!(outcome, Outcome::Ran(())));
+        assert_eq!(has_run.map_err(|error| error.kind()), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_record_skips_the_job() {
     let (cluster, client) = Cluster::start().await;
     let once = || client.acquire("report").run_once(ms(60_000), nothing);

@@ -222,6 +222,11 @@ export class Machine extends Effects implements ConnHost, EndpointHost, AcquireH
 		}
 	}
 
+	/** Whether the calls that queue now go on by default, although no server can be reached. */
+	awaitsRestart(now: number): boolean {
+		return this.retryForMs === undefined && this.pool.mayBeRestarting(now);
+	}
+
 	/** Resumes the calls that wait for a connection. */
 	wake(now: number): void {
 		if (!this.ready && this.pool.endpoints.every((endpoint) => endpoint.ended)) {

@@ -30,6 +30,7 @@ FAR_OFF = 30.0  # a record whose clock differs by more is reported
 MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
+RESTART_PAUSE = 0.25  # between two looks while the servers may be restarting
 SHARE_LIMITS = "their --max-lease or the account's max-lease and max-hold"
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
@@ -133,7 +134,13 @@ class OnceCall(Script):
         while not self.grants:
             over, look = self._now >= ends, Look(self.machine, self._key)
             look.outage_began, outage_began = outage_began, NEVER
-            yield look
+            try:
+                yield look
+            except NoConnection:
+                if not self._awaits_restart(ends):
+                    raise
+                yield Pause(self.machine, RESTART_PAUSE, None)
+                continue
             record = read_record(look.holder.value) if look.holder else None
             is_own = look.holder and any(release.is_for(look.holder.token) for release in releases)
             may_be_dead = False
@@ -175,6 +182,11 @@ class OnceCall(Script):
                         if was_ignored or refusals * AFTER_TRY > RETRY_FOR:
                             raise
                         yield Pause(self.machine, AFTER_TRY, None)
+
+    def _awaits_restart(self, wait_ends: float) -> bool:
+        """Whether the call looks again, although no server can be reached."""
+        has_time = self._now + RESTART_PAUSE <= wait_ends
+        return has_time and self.machine.retry_for is None and self.machine.pool.may_be_restarting(self._now)
 
     def _compare_clocks(self, by: str | None, until: float, lease: float) -> None:
         """The server counts the record's lease on its own clock."""

@@ -317,16 +317,15 @@ impl Acquire {
     pub(super) fn awaits_restart(&self, m: &Machine) -> bool {
         let is_users = self.is_lock() && !self.options.is_probe && !self.options.is_claim;
         let queues = is_users && self.options.wait != Some(Duration::ZERO);
-        queues && m.settings.retry_for.is_none() && m.pool.may_be_restarting(m.now)
+        queues && m.awaits_restart()
     }
 
     /// Whether the call does not queue, and would have failed already, were it not behind a call
     /// that awaits a restart.
     pub(super) fn is_held_up_by_restart(&self, m: &Machine) -> bool {
-        let fails_at_once =
-            self.options.wait == Some(Duration::ZERO) && m.settings.retry_for.is_none();
+        let fails_at_once = self.options.wait == Some(Duration::ZERO);
         let is_behind = self.calls(m).is_some_and(|calls| calls.holds_back(self.id));
-        fails_at_once && is_behind && m.pool.may_be_restarting(m.now) && m.pool.is_unreachable()
+        fails_at_once && is_behind && m.awaits_restart() && m.pool.is_unreachable()
     }
 
     /// Returns `false` if the acquire has nothing left to wait for.

@@ -28,6 +28,7 @@ public final class Once {
   private static final Duration WAIT = Duration.ofSeconds(5);
   private static final Duration MAX_CLOCK_ERROR = Duration.ofSeconds(30);
   private static final Duration EXTRA_WAIT = Duration.ofSeconds(1);
+  private static final Duration RESTART_PAUSE = Duration.ofMillis(250);
   private static final Duration MAX_EXTRA_WAITS = Duration.ofSeconds(60);
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSS'Z'", Locale.ROOT)
@@ -106,6 +107,12 @@ public final class Once {
       } catch (UnsupportedException oldServers) {
         records = false;
         return claimByLease(wait);
+      } catch (NoConnectionException e) {
+        if (!awaitsRestart(waitEnd)) {
+          throw e;
+        }
+        host.sleep(RESTART_PAUSE);
+        continue;
       }
       boolean wasReleasedHere = holder.filter(query::wasReleasedHere).isPresent();
       Skipped done = holder.isEmpty() ? null : parse(holder.get().value());
@@ -141,6 +148,16 @@ public final class Once {
       }
     }
     return null;
+  }
+
+  /** Whether the call looks again, although no server can be reached. */
+  private boolean awaitsRestart(Instant waitEnd) throws InterruptedException {
+    if (machine.settings.retryFor() != null || host.now().plus(RESTART_PAUSE).isAfter(waitEnd)) {
+      return false;
+    }
+    var mayBeRestarting = new CompletableFuture<Boolean>();
+    executor.accept(now -> mayBeRestarting.complete(machine.pool.mayBeRestarting(now)));
+    return host.await(mayBeRestarting);
   }
 
   /** A call with a wait of its own makes no extra wait for a holder that may be dead. */

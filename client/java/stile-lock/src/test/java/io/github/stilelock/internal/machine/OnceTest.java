@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.OnceResult;
 import io.github.stilelock.StileException;
@@ -99,6 +100,21 @@ class OnceTest implements Once.Host {
     assertThat(outcomes.values()).allMatch(count -> count > 50);
   }
 
+  @ParameterizedTest
+  @CsvSource({"1000, true", "6000, false"})
+  void ridesOutARestartWithinItsWait(int outageMillis, boolean runs) throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    world.run(10);
+    server.crash();
+    world.run(10);
+    world.later(outageMillis, server::recover);
+    if (runs) {
+      assertThat(once().claim()).isNull();
+    } else {
+      assertThatExceptionOfType(NoConnectionException.class).isThrownBy(once()::claim);
+    }
+  }
+
   @Test
   void recordThatIsSentAgainAsksForWhatIsLeftOfThePeriod() throws InterruptedException {
     server.on("ARKCW", table::receive);
@@ -163,7 +179,7 @@ class OnceTest implements Once.Host {
 
   private void perhapsRestart() {
     if (!server.down && random.nextInt(8) == 0) {
-      int millis = random.nextInt(3000);
+      int millis = random.nextInt(8000); // Some outages outlast the wait.
       server.crash();
       table.extend(5L * millis);
       world.later(millis, () -> server.down = false);
