@@ -78,7 +78,8 @@ func (m *members) pin(since time.Time) []int {
 
 // pinPresent finds the daemons, and pins all other sessions. It comes before a signal that may end the job.
 func (m *members) pinPresent() []int {
-	m.findDaemons()
+	m.catchUp()
+	m.noteDaemons()
 	return m.pin(m.foundAt[1])
 }
 

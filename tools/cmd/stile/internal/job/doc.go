@@ -50,8 +50,8 @@
 //
 // A machine may run hundreds of jobs, so on Linux the usual job never reads the entries of older processes. While it
 // runs, Run and the guard look at its known processes, and at new pids if one of these processes has used CPU time,
-// see members.follow. When the command has exited, Run asks the kernel whether it has a child left, see
-// members.noteExtinction. The whole table is read before a signal, and for leftovers.
+// see members.follow. They do the same before a signal, see members.catchUp. When the command has exited, Run asks
+// the kernel whether it has a child left, see members.noteExtinction. The whole table is read for SIGKILL, and for leftovers.
 //
 // # Processes that can be missed
 //

@@ -91,7 +91,7 @@ func (r *run) over() bool {
 		r.o.Warn("processes of the command can't be killed; releasing the lock anyway")
 		return true
 	case r.killed:
-		_ = r.job.signal(wholeJob, syscall.SIGKILL) // a process may have made a new group meanwhile
+		_ = r.job.signalAll(syscall.SIGKILL) // a process may have made a new group meanwhile
 	case r.ending && !r.hadSIGTERM: // only the command has had it
 		r.terminate(r.killAt)
 	case r.o.Leftover == EndThem && !r.ending:

@@ -271,7 +271,7 @@ func (m *members) isShared(p process) bool { return m.shared != 0 && p.group == 
 
 func (m *members) hasMark(pid int) bool { return bytes.Contains(environOf(pid), []byte(m.mark+"\x00")) }
 
-// probe is signal(0). It is polled, so it doesn't search while a known member runs.
+// probe is signalAll(0). It is polled, so it doesn't search while a known member runs.
 func (m *members) probe() error {
 	if !m.groupEnded && syscall.Kill(-m.command.pid, 0) == nil {
 		return nil
@@ -283,7 +283,7 @@ func (m *members) probe() error {
 			return nil
 		}
 	}
-	return m.signal(wholeJob, 0)
+	return m.signalAll(0)
 }
 
 // usesOwnGroup reports whether a member that can be signalled is in the command's own group. It searches as seldom as probe.

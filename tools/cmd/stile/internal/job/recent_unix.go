@@ -91,6 +91,15 @@ func (m *members) follow() {
 	m.noteDaemons()
 }
 
+// catchUp is the search before a signal. When an outage ends hundreds of jobs at once, the whole table would take
+// each of them so long that none ends in time.
+func (m *members) catchUp() {
+	m.noteGroupEnd()
+	if !m.extinct {
+		m.searchUpTo(lastPID(), machineTime())
+	}
+}
+
 // searchUpTo is search, as cheap as possible. last was the latest pid at the given time.
 func (m *members) searchUpTo(last int, at time.Time) {
 	if m.session < 0 || !m.searchRecent(last, at) {

@@ -52,8 +52,14 @@ func (m *members) targets(to reach) []int {
 // signal sends a signal to members. Like kill(2) for one group, it returns nil if any process
 // got the signal, and otherwise EPERM or ESRCH.
 func (m *members) signal(to reach, s syscall.Signal) error {
-	m.search()
+	m.catchUp()
 	return signalTargets(m.targets(to), s)
+}
+
+// signalAll is signal for the whole job, after a search of the whole table.
+func (m *members) signalAll(s syscall.Signal) error {
+	m.search()
+	return signalTargets(m.targets(wholeJob), s)
 }
 
 func signalTargets(targets []int, s syscall.Signal) error {
@@ -74,7 +80,7 @@ func (m *members) ask(to reach, s syscall.Signal) error {
 	if m.commandOnly {
 		return m.signalCommand(to, s)
 	}
-	m.search()
+	m.catchUp()
 	inner := m.innerTargets()
 	return signalTargets(slices.DeleteFunc(m.targets(to), func(target int) bool { return inner[target] }), s)
 }
@@ -119,14 +125,14 @@ func (m *members) hasInnerMark(pid int) bool {
 	return false
 }
 
-// kill is signal for SIGKILL. It goes on while it finds new targets, because a member may have forked
+// kill is signalAll for SIGKILL. It goes on while it finds new targets, because a member may have forked
 // or made a group since the search.
 func (m *members) kill() {
-	const mostRounds = 100                  // a process of another user may go on forking
-	_ = m.signal(wholeJob, syscall.SIGKILL) // Run and the guard report what is left
+	const mostRounds = 100           // a process of another user may go on forking
+	_ = m.signalAll(syscall.SIGKILL) // Run and the guard report what is left
 	for range mostRounds {
 		killed := m.targets(wholeJob)
-		_ = m.signal(wholeJob, syscall.SIGKILL)
+		_ = m.signalAll(syscall.SIGKILL)
 		if slices.Equal(killed, m.targets(wholeJob)) {
 			return
 		}

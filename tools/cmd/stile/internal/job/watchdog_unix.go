@@ -121,6 +121,7 @@ func (w *watchdog) read(line string) {
 // takeOver is called when Run has died.
 func (w *watchdog) takeOver() {
 	w.dead = true
+	w.killed = false // the guard ends with a SIGKILL, or when nothing runs
 	w.job.adopter = 0
 	if w.job.shared != 0 {
 		w.job.pinRecent() // a signal to the caller's group may have killed the job's wrappers together with Run
@@ -143,6 +144,7 @@ func (w *watchdog) act() bool {
 	w.job.pinPresent()
 	w.job.kill()
 	w.beginEnding(machineTime().Add(time.Second)) // repeat it for processes that were forked meanwhile
+	w.killed = !w.job.wasRunning()                // a stopped Run may keep the guard for days
 	return true
 }
 
@@ -207,6 +209,11 @@ func (w *watchdog) releaseWhenGone(release ReleaseFunc) {
 // some containers, keeps the job's zombies for ever.
 func (m *members) running() bool {
 	m.search()
+	return m.wasRunning()
+}
+
+// wasRunning is running at the latest search.
+func (m *members) wasRunning() bool {
 	ended := map[int]bool{}
 	for _, p := range m.members() {
 		if !p.zombie {
