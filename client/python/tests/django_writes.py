@@ -9,89 +9,49 @@ import asyncio
 import contextlib
 import contextvars
 import functools
-import math
-import sqlite3
-import sys
 import threading
 import time
-import types
-import unittest
+import warnings
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
-from unittest import mock
 
-import django
 import pytest
-from asgiref.sync import sync_to_async
+from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
 from django import urls
-from django.conf import settings
 from django.db import connection, connections, transaction
 from django.http import HttpResponse
 from django.test import AsyncClient, Client, TestCase
+from django_bank import (
+    WithBank,
+    address,
+    at_release,
+    balance,
+    block,
+    is_held,
+    locks,
+    read,
+    rival,
+    routes,
+    run_tests,
+    write,
+)
 
 import stile_lock as stile
 
-address, path = sys.argv[1:]
-ENGINE = "django.db.backends.sqlite3"
-routes: Any = types.ModuleType("routes")
-settings.configure(
-    DATABASES={
-        "default": {"ENGINE": ENGINE, "NAME": path, "ATOMIC_REQUESTS": True},
-        "other": {"ENGINE": ENGINE, "NAME": f"{path}-other"},
-    },
-    ROOT_URLCONF=routes,
-    ALLOWED_HOSTS=["testserver"],
-)
-django.setup()
-connections["other"].cursor().execute("CREATE TABLE account (balance INT)")
-at_release: list[int] = []
+tasks = stile.AsyncClient(address, retry_for=60)
 
 
-def balance() -> int:
-    with contextlib.closing(sqlite3.connect(path)) as db:
-        return int(db.execute("SELECT balance FROM account").fetchone()[0])
-
-
-def hook(event: stile.Event) -> None:
-    if event.kind == "hold":
-        at_release.append(balance())
-
-
-locks = stile.Client(address, retry_for=60, on_event=hook)
-rival = stile.Client(address, retry_for=60)
-
-
-def is_held(key: str = "a") -> bool:
-    """Waits for a release that is on its way."""
-    locks.holder(key)
-    return rival.holder(key) is not None
-
-
-def limit_of(lock: stile.Lock) -> float:
-    """The question makes the client's thread catch up. test_max_hold.py lets the limit pass in virtual time."""
-    locks.holder(lock.key)
-    return lock._grant._hold_until
-
-
-def commit_within(seconds: float) -> contextlib.AbstractContextManager[object]:
-    """Shortens the 60 s for which a lock waits for the commit, for the blocks that end meanwhile."""
-    return mock.patch("stile_lock._handle.COMMIT_WITHIN", seconds)
-
-
-def write(*_: object, using: str = "default") -> None:
-    connections[using].cursor().execute("UPDATE account SET balance = balance + 1")
-
-
-def read() -> None:
-    with transaction.atomic():
-        connection.cursor().execute("SELECT balance FROM account")
-
-
-def block(work: Callable[[], object] = write, key: str = "a", **options: Any) -> stile.Lock:
-    with locks.lock(key, wait=0, **options) as lock:
-        work()
+async def deposit(key: str = "a", work: Callable[[], object] = write) -> stile.AsyncLock:
+    async with tasks.lock(key) as lock:
+        await sync_to_async(work)()
     return lock
+
+
+def is_soon_free(key: str = "a") -> bool:
+    """A lock of AsyncClient is released in the background."""
+    rival.acquire(key, wait=30).release()
+    return True
 
 
 def view(request: object) -> Any:
@@ -101,23 +61,14 @@ def view(request: object) -> Any:
 
 @transaction.non_atomic_requests  # type: ignore[untyped-decorator]
 async def asynchronous_view(request: object) -> Any:
-    async with stile.AsyncClient(address, retry_for=60) as tasks:
-        async with tasks.lock("a", wait=10) as lock:
-            await sync_to_async(transaction.atomic(write))()
-        return HttpResponse(str(lock.held))
+    lock = await deposit(work=transaction.atomic(write))
+    return HttpResponse(str(lock.held))
 
 
 routes.urlpatterns = [urls.path("view", view), urls.path("asynchronous", asynchronous_view)]
 
 
-class WithCommits(unittest.TestCase):
-    def setUp(self) -> None:
-        connection.cursor().execute("UPDATE account SET balance = 0")
-        at_release.clear()
-
-    def tearDown(self) -> None:
-        assert not is_held()
-
+class WithCommits(WithBank):
     def test_each_kind_of_block_lasts_until_the_commit(self) -> None:
         with transaction.atomic():
             transaction.on_commit(lambda: rival.acquire("a", wait=10).release())
@@ -214,51 +165,10 @@ class WithCommits(unittest.TestCase):
             assert all(map(is_held, "abcd"))
         assert at_release == [6] * 4
 
-    def test_a_late_commit_fails(self) -> None:
-        ways_out = r"lock 'a' was lost: .* 60 s later.*hold_until_commit.*release\(\)"
-        with commit_within(0.05), pytest.raises(stile.LeaseLost, match=ways_out), transaction.atomic():
-            assert block().lost.wait(30)
-        assert balance() == 0
-
     def test_max_hold_counts_until_the_commit(self) -> None:
         with pytest.raises(stile.LeaseLost, match="max_hold"), transaction.atomic():
             assert block(max_hold=0.3).lost.wait(30)
         assert balance() == 0
-
-    def test_a_later_block_suspends_the_limit_and_a_read_does_not_renew_it(self) -> None:
-        with pytest.raises(stile.LeaseLost, match="still open"), transaction.atomic():
-            with commit_within(1):
-                first = block()
-            with locks.lock("a", wait=0):
-                assert not first.lost.wait(1.2), "the limit has passed, but the block still runs"
-                read()
-            assert first.lost.wait(30), "a renewed limit would last 60 s"
-        assert balance() == 0
-
-    def test_a_later_write_renews_the_limit(self) -> None:
-        with transaction.atomic():
-            with commit_within(1):
-                first = block()
-            block()
-            assert not first.lost.wait(1.2)
-        assert balance() == 2
-        with pytest.raises(stile.LeaseLost, match="still open"), transaction.atomic():
-            first = block()
-            with commit_within(0.05):
-                block()
-            assert first.lost.wait(30), "the renewed limit ends too"
-        assert balance() == 2
-
-    def test_hold_until_commit_has_no_limit(self) -> None:
-        with transaction.atomic():
-            block(key="b")
-            for key in "ab":
-                with locks.lock(key, wait=0) as lock:
-                    lock.hold_until_commit(connection)
-                    write()
-                block(key=key)
-                assert limit_of(lock) == math.inf
-        assert at_release == [5, 5]
 
     def test_a_block_that_has_told_of_its_loss_leaves_the_commit_to_the_program(self) -> None:
         with transaction.atomic():
@@ -273,26 +183,233 @@ class WithCommits(unittest.TestCase):
             with stile.Client(address, retry_for=60) as own, own.lock("a"):
                 write()
             assert is_held()
-        with pytest.raises(stile.LeaseLost), transaction.atomic():
-            with stile.Client(address, retry_for=60) as own, own.lock("b", lease=0.5):
+        with transaction.atomic():
+            with stile.Client(address, retry_for=60) as own, own.lock("a", lease=1.5):
                 write()
-            rival.acquire("b", wait=30).release()
-        assert balance() == 1
+            assert rival.try_lock("a") is None
+            with pytest.raises(stile.NotGranted):
+                rival.acquire("a", wait=1.7)
+        assert balance() == 2
 
-    def test_a_wrapper_of_the_program_is_removed_as_usual(self) -> None:
+    def test_the_wrappers_of_the_program_stay_as_they_are(self) -> None:
         def passes(execute: Callable[..., object], *arguments: object) -> object:
             return execute(*arguments)
 
-        connection.execute_wrappers.clear()
         with connection.execute_wrapper(passes), transaction.atomic():
             assert block().held
-        assert passes not in connection.execute_wrappers
+        assert connection.execute_wrappers == []
+
+    def test_a_connection_without_autocommit(self) -> None:
+        transaction.set_autocommit(False)
+        try:
+            assert not block(read).held
+            for commit in (transaction.commit, lambda: connection.cursor().execute("COMMIT")):
+                with locks.lock("a"):
+                    write()
+                    commit()
+                    read()
+                assert not is_held()
+            for end in (transaction.commit, transaction.rollback):
+                assert block().token == block(transaction.atomic(write)).token
+                assert is_held()
+                end()
+                assert not is_held()
+        finally:
+            transaction.rollback()
+            transaction.set_autocommit(True)
+        assert at_release == [0, 1, 2, 4, 4]
+
+    def test_a_write_after_a_read_in_one_string(self) -> None:
+        with transaction.atomic():
+            sql = "SELECT 1; UPDATE account SET balance = 1"
+            with locks.lock("a"), contextlib.suppress(Exception):  # SQLite refuses what PostgreSQL runs
+                connection.cursor().execute(sql)
+            assert is_held()
+
+    def test_each_of_many_nested_blocks_counts(self) -> None:
+        keys = [f"k{number}" for number in range(40)]
+        with transaction.atomic():
+            with contextlib.ExitStack() as blocks:
+                held = [blocks.enter_context(locks.lock(key)) for key in keys]
+                write()
+            assert all(lock.held for lock in held)
+
+    def test_a_lock_from_acquire_warns_once_for_each_place(self) -> None:
+        def use(key: str, work: Callable[[], object]) -> None:
+            lock = locks.acquire(key)
+            work()
+            lock.release()
+
+        async def in_task() -> None:
+            lock = await tasks.acquire("c")
+            await sync_to_async(write)()
+            await lock.release()
+
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            use("a", write)
+            use("a", transaction.atomic(write))
+            with transaction.atomic():
+                write()
+                use("a", read)
+                with locks.lock("a") as lock:
+                    write()
+                    lock.release()
+                lock = locks.acquire("d")
+                lock.hold_until_commit(connection)
+                write()
+                lock.release()
+                assert caught == []
+                use("a", write)
+                assert not is_held()
+                use("b", write)
+                async_to_sync(in_task)()
+        assert [(each.category, each.filename) for each in caught] == [(stile.LateCommitWarning, __file__)] * 2
+        assert "lock 'a' was released before the commit" in str(caught[0].message)
+        assert "`with` block" in str(caught[0].message)
+        assert "lock 'c'" in str(caught[1].message)
 
     def test_atomic_requests(self) -> None:
         assert Client().get("/view").content == b"True"
         assert asyncio.run(AsyncClient().get("/view")).content == b"True"
         assert at_release == [1, 2]
         assert asyncio.run(AsyncClient().get("/asynchronous")).content == b"False"
+
+
+class InTasks(WithBank):
+    def tearDown(self) -> None:
+        assert is_soon_free()
+
+    def test_a_block_lasts_until_the_commit(self) -> None:
+        assert not async_to_sync(deposit)().held
+        with transaction.atomic():
+            write()
+            assert not async_to_sync(deposit)(work=read).held
+            first = async_to_sync(deposit)()
+            assert async_to_sync(deposit)().token == first.token
+            with locks.lock("a", wait=30) as lock:
+                assert lock.token == first.token, "another client would wait for its own commit"
+            assert rival.try_lock("a") is None
+
+    def test_the_tasks_of_one_transaction_take_turns(self) -> None:
+        inside: list[int] = []
+
+        async def alone(block: Any) -> None:
+            async with block:
+                inside.append(1)
+                await sync_to_async(write)()
+                await asyncio.sleep(0.01)
+                assert inside == [1]
+                inside.clear()
+
+        async def crowd() -> None:
+            blocks = [tasks.lock("a") for _ in range(4)] + [tasks.lock_all(["a", key]) for key in "bbc"]
+            await asyncio.wait_for(asyncio.gather(*map(alone, blocks)), 30)
+
+        with transaction.atomic():
+            async_to_sync(crowd)()
+            assert all(map(is_held, "abc"))
+        assert balance() == 7
+        assert all(map(is_soon_free, "abc"))
+
+    def test_a_task_that_begins_and_ends_the_transaction(self) -> None:
+        async def request() -> None:
+            atomic = transaction.atomic()
+            async with ThreadSensitiveContext():
+                await sync_to_async(atomic.__enter__)()
+                first, second = await asyncio.wait_for(asyncio.gather(deposit(), deposit()), 30)
+                assert first.held
+                assert first.token == second.token
+                await sync_to_async(atomic.__exit__)(None, None, None)
+
+        asyncio.run(request())
+        assert balance() == 2
+
+    def test_work_that_a_block_only_starts_is_not_waited_for(self) -> None:
+        has_written, may_end = threading.Event(), threading.Event()
+
+        def work() -> None:
+            with transaction.atomic():
+                write()
+                has_written.set()
+                may_end.wait(30)
+
+        async def start() -> None:
+            async with tasks.lock("a") as lock:
+                started = asyncio.create_task(sync_to_async(work)())
+                await asyncio.to_thread(has_written.wait, 30)
+            is_still_held = lock.held
+            may_end.set()
+            await started
+            assert not is_still_held
+
+        async_to_sync(start)()
+
+
+class OncePerPeriod(WithBank):
+    def tearDown(self) -> None:
+        if record := rival.holder("a"):
+            rival.release("a", record.token)
+
+    def run_once(self, work: Callable[..., object] = write, period: float = 3600, **options: Any) -> str:
+        return locks.run_once("a", period, work, wait=0, **options).status
+
+    def test_the_record_waits_for_the_commit(self) -> None:
+        with transaction.atomic():
+            assert self.run_once(max_hold=60) == "ran"
+            with contextlib.suppress(LookupError), transaction.atomic():
+                raise LookupError
+            assert self.run_once() == "skipped"
+            with ThreadPoolExecutor() as pool:
+                assert pool.submit(self.run_once).result() == "busy"
+        assert rival.run_once("a", 3600, write, wait=0).status == "skipped"
+        assert balance() == 1
+
+    def test_a_rollback_leaves_no_record(self) -> None:
+        with contextlib.suppress(LookupError), transaction.atomic():
+            assert self.run_once() == "ran"
+            raise LookupError
+        assert not is_held()
+        with transaction.atomic():
+            with contextlib.suppress(LookupError), transaction.atomic():
+                assert self.run_once() == "ran"
+                raise LookupError
+            assert not is_held()
+            assert self.run_once() == "ran"
+        assert (self.run_once(), balance()) == ("skipped", 1)
+
+    def test_a_job_that_wrote_nothing_there_keeps_its_record(self) -> None:
+        with contextlib.suppress(LookupError), transaction.atomic():
+            write()
+            assert self.run_once(lambda lock: write(using="other")) == "ran"
+            raise LookupError
+        assert self.run_once() == "skipped"
+
+    def test_the_lock_ends_with_the_period(self) -> None:
+        with transaction.atomic():
+            assert self.run_once(period=1) == "ran"
+            assert is_soon_free()
+            assert self.run_once() == "ran"
+        assert (self.run_once(), balance()) == ("skipped", 2)
+
+    def test_a_lost_lock_fails_the_commit(self) -> None:
+        jobs: list[stile.Lock] = []
+        with pytest.raises(stile.LeaseLost), transaction.atomic():
+            self.run_once(lambda lock: (jobs.append(lock), write()))  # type: ignore[func-returns-value]
+            locks.release("a", jobs[0].token)
+        assert balance() == 0
+
+    def test_a_task_with_a_client_that_is_closed_before_the_commit(self) -> None:
+        async def call() -> str:
+            async with stile.AsyncClient(address, retry_for=60) as own:
+                result = await own.run_once("a", 3600, sync_to_async(write), wait=30)
+            return result.status
+
+        with contextlib.suppress(LookupError), transaction.atomic():
+            assert async_to_sync(call)() == "ran"
+            raise LookupError
+        with transaction.atomic():
+            assert async_to_sync(call)() == "ran"
+        assert (self.run_once(), balance()) == ("skipped", 1)
 
 
 class WithoutCommits(TestCase):  # type: ignore[misc]
@@ -317,15 +434,23 @@ class WithoutCommits(TestCase):  # type: ignore[misc]
                 block()
         assert not is_held()
 
+    def test_a_job_is_recorded_when_its_atomic_ends(self) -> None:
+        with contextlib.suppress(LookupError), transaction.atomic():
+            assert locks.run_once("job", 3600, write)
+            raise LookupError
+        with transaction.atomic():
+            assert locks.run_once("job", 3600, write)
+        record = rival.holder("job")
+        assert record
+        assert record.value.startswith(b"once ")
+        rival.release("job", record.token)
+
     def test_each_request_releases_its_lock(self) -> None:
         for _ in range(2):
             assert self.client.get("/view").content == b"True"
             assert not is_held()
 
 
-suite = unittest.TestSuite(map(unittest.defaultTestLoader.loadTestsFromTestCase, (WithCommits, WithoutCommits)))
-assert unittest.TextTestRunner().run(suite).wasSuccessful()
+run_tests(WithCommits, InTasks, OncePerPeriod, WithoutCommits)
 with transaction.atomic():  # as in a fixture of pytest-django that prepares the data of several tests
-    assert (
-        unittest.TextTestRunner().run(unittest.defaultTestLoader.loadTestsFromTestCase(WithoutCommits)).wasSuccessful()
-    )
+    run_tests(WithoutCommits)

@@ -12,7 +12,6 @@ import pytest
 from world import World
 
 import stile_lock as stile
-from stile_lock._machine.grant import COMMIT_WITHIN
 
 
 @pytest.mark.parametrize("cause", ["max_hold", "late keep", "not-held"])
@@ -35,36 +34,6 @@ def test_only_the_user_releases_the_lost_lock(cause: str) -> None:
     world.release(call.grant)
     world.run(1)
     assert server.received[2:] == ["R door 101"]
-
-
-@pytest.mark.parametrize(
-    ("max_hold", "is_lifted", "lost_after", "reason"),
-    [
-        (None, False, 65, "still open 60 s later"),
-        (100, False, 65, "still open 60 s later"),
-        (40, False, 40, "max_hold of 40 s"),
-        (100, True, 100, "max_hold of 100 s"),
-    ],
-)
-def test_a_lock_waits_for_a_commit_until_the_earlier_limit(
-    max_hold: float | None, is_lifted: bool, lost_after: float, reason: str
-) -> None:
-    world = World("s1:1")
-    call = world.acquire(renews=True)
-    call.max_hold = max_hold
-    world.run(5)
-    assert call.grant
-    call.grant.limit_commit(world.now + COMMIT_WITHIN)
-    if is_lifted:
-        call.grant.limit_commit(math.inf)
-    world.run(lost_after - 5.1)
-    assert call.grant.held
-    world.run(0.2)
-    assert reason in call.grant.why
-    received = world.servers["s1:1"].received
-    received.clear()
-    world.run(60)
-    assert received == []
 
 
 @pytest.mark.parametrize(("leads", "told_after"), [(False, 60), (True, 49.87)])

@@ -17,7 +17,6 @@ from test_direct import until
 from test_hosts import run
 
 import stile_lock as stile
-from stile_lock._frameworks.writes import is_write
 from stile_lock.testing import Server
 
 ADD = sqlalchemy.text("UPDATE account SET balance = balance + 1")
@@ -158,11 +157,16 @@ def test_sqlalchemy_with_asyncio(node: Server, path: Path) -> None:
     assert balance(path) == 2
 
 
-@pytest.mark.parametrize("name", ["django_project.py", "django_writes.py"])
+@pytest.mark.parametrize("name", ["django_project.py", "django_writes.py", "django_limits.py"])
 def test_django(stile_node: str, path: Path, name: str) -> None:
     """Django's settings are global, so each project has a process of its own."""
     project = Path(__file__).with_name(name)
-    program = f"import runpy, sys; sys.argv.append({str(path)!r}); runpy.run_path({str(project)!r})"
+    program = f"""
+import runpy, sys
+sys.argv.append({str(path)!r})
+sys.path.append({str(project.parent)!r})
+runpy.run_path({str(project)!r})
+"""
     run(program, stile_node)
 
 
@@ -171,24 +175,3 @@ def test_a_lock_does_not_load_the_settings_of_django(stile_node: str) -> None:
         "import django.db, stile_lock, sys\nwith stile_lock.Client(sys.argv[1], retry_for=60).lock('a'): pass",
         stile_node,
     )
-
-
-def test_which_statements_count_as_writes() -> None:
-    reads: list[object] = [
-        "select 1",
-        "SELECT * FROM account FOR UPDATE",
-        "/* UPDATE\n */ -- DELETE\n (SELECT 1) UNION (SELECT 2)",
-        "WITH a AS (SELECT last_update FROM account FOR NO KEY UPDATE) SELECT * FROM a FOR UPDATE",
-        "EXPLAIN SELECT 1",
-        "SET LOCAL lock_timeout = 5",
-        'ROLLBACK TO SAVEPOINT "s1"',
-    ]
-    writes: list[object] = [
-        "/* SELECT */ insert into account select 1",
-        "WITH a AS (update account SET balance = 1 RETURNING 1) SELECT * FROM a",
-        "EXPLAIN ANALYZE DELETE FROM account",
-        "CALL deposit(7)",
-        "/*" * 100_000,
-        b"UPDATE account SET balance = 1",
-    ]
-    assert list(filter(is_write, reads + writes)) == writes

@@ -8,11 +8,13 @@ import contextlib
 import functools
 import logging
 import threading
+import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Literal, ParamSpec, Self, TypeVar, cast, overload
 
+from ._acquisition import Acquisition, may_be_in_transaction
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
@@ -43,8 +45,7 @@ from ._errors import LeaseLost, NotGranted, StileError, for_caller
 from ._frameworks import template
 from ._frameworks.current import current, holding
 from ._frameworks.registration import check_order
-from ._frameworks.writes import Watched, watch_transactions
-from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
+from ._handle import AFTER_ACQUIRE, BaseBlock, BaseHold, BaseLock, BaseLockSet
 from ._holder import Holder
 from ._job import Job
 from ._machine.call import Call, Pause
@@ -95,6 +96,12 @@ def run(work: Callable[[Lock], object], lock: Lock) -> object:
     return result
 
 
+def outers_of(acquisition: Acquisition) -> dict[bytes, BaseHold]:
+    for pause in acquisition.pauses():
+        time.sleep(pause)
+    return acquisition.outers()
+
+
 class Loss(Overrun):
     """Tells threads that a lock is lost. The event is created on demand: that is slow, and few callers use it."""
 
@@ -124,7 +131,7 @@ class Loss(Overrun):
 
 class Hold(BaseHold):
     _loss: Loss
-    _watched: Sequence[Watched] = ()  # the transactions around its block
+    _is_async = False
 
     @property
     def lost(self) -> threading.Event:
@@ -144,9 +151,10 @@ class Hold(BaseHold):
         Raises LeaseLost if the lock was already lost, as after close(), and Undelivered if no server has confirmed the
         release within 5 seconds. Also raises Refused or Closed.
         """
-        self._watched = ()
-        self._drop_implicit_spans()
+        too_early = self._begin_explicit_release() if self._scope else None
         self._release(None, False)
+        if too_early:
+            too_early.warn(AFTER_ACQUIRE)
 
     def _release(self, within: float | None, fast: bool) -> None:
         self._end_work()
@@ -186,19 +194,6 @@ class Hold(BaseHold):
     def _release_after_span(self) -> None:
         self._release(RELEASE_WAIT, self._fast)
 
-    def _enter(self) -> None:
-        BaseHold._enter(self)
-        if not self.shared:
-            self._watched = watch_transactions()
-
-    def _hold_for_writes(self) -> None:
-        """A lock that is lost already is released as usual, and its block tells of the loss."""
-        watched, self._watched = self._watched, ()
-        for around in watched:
-            if around.has_writes() and self.held:
-                for lock in self._outers or (self,):
-                    lock._outlast_writes(around.transaction.database)
-
     def __enter__(self) -> Self:
         is_first = not self._entered
         try:
@@ -217,7 +212,7 @@ class Hold(BaseHold):
         self._leave(error)
 
     def _leave(self, error: BaseException | None) -> None:
-        if self._watched:
+        if self._scope:
             self._hold_for_writes()
         try:
             self._release(RELEASE_WAIT, self._fast)
@@ -328,9 +323,10 @@ class Client(BaseClient):
         acquire raises. Leaving raises LeaseLost if the lock was lost meanwhile, unless the block raised an error
         itself. Call lock() for each block: a second block that enters the same result meanwhile raises RuntimeError.
 
-        If an exclusive block has written inside Django's `atomic`, the lock is held until that transaction has ended.
-        It counts as lost 60 seconds after the block, and the commit then raises LeaseLost. Lock.hold_until_commit has
-        no such limit, and Lock.release does not wait for the commit.
+        If an exclusive block has written in a transaction of Django, the lock is held until that transaction has ended.
+        From 60 seconds after the block, the lock is lost if another caller waits for it, or if the transaction has been
+        idle for that long. The commit and the next acquire then raise LeaseLost. Lock.hold_until_commit has no such
+        limit, and Lock.release does not wait for the commit.
         """
         return Block(
             lambda: self.acquire(
@@ -465,7 +461,7 @@ class Client(BaseClient):
                 when you release it or its lease ends. None is the client's default, and math.inf is no limit.
 
         Raises:
-            NotGranted: The wait timed out.
+            NotGranted: The wait timed out, or the caller's transaction is probably in a deadlock.
             NoConnection, NoActive: No server is reachable, or none is active. See retry_for of the client.
             Unsupported: The servers don't support shares, or values.
             Refused, Closed: A server refused the request, or the client was closed.
@@ -488,8 +484,11 @@ class Client(BaseClient):
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
         attempt.until_served = isinstance(wait, SkippingWait)
-        if not leads and (outer := held_by_transaction(driver, data, share, wait_ms)):
-            return Lock._reenter({data: key}, {data: outer}, loss)
+        acquisition = None
+        if may_be_in_transaction() and not leads:
+            acquisition = Acquisition(driver, (data,), share, wait_ms, is_async=False)
+            if outers := outers_of(acquisition):
+                return Lock._reenter({data: key}, outers, loss)
         hook = self._hook
         began = monotonic() if hook else 0.0
         try:
@@ -498,6 +497,8 @@ class Client(BaseClient):
                 waiter = Waiter()
                 within = self._skipping_backstop(wait_ms) if attempt.until_served else self._backstop(wait_ms)
                 driver.join(attempt, waiter)
+                if acquisition:
+                    acquisition.waits_in(lambda: attempt.calls, (data,))
                 if not waiter.wait(within):
                     raise stalled(within or 0)
                 if attempt.calls and attempt.calls[0].warnings:
@@ -509,6 +510,8 @@ class Client(BaseClient):
         except BaseException as error:  # also an interrupt
             if not attempt.failed:
                 driver.post(attempt.give_up)
+            if acquisition:
+                acquisition.explain(error)
             if hook:
                 hook.failed(key, began, error)
             if isinstance(error, UNSERVED):
@@ -613,11 +616,12 @@ class Client(BaseClient):
         named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
         permits, data, limit = to_share(share, shared), to_value(value), self._limit(max_hold)
         driver = self._drive()
-        outers = {key: outer for key in named if (outer := held_by_transaction(driver, key, permits, wait_ms))}
+        acquisition = Acquisition(driver, named, permits, wait_ms, is_async=False)
+        outers = outers_of(acquisition)
         missing = {key: name for key, name in named.items() if key not in outers}
         if not missing:
             return LockSet._reenter(named, outers, Loss())
-        acquired = self._acquire_all(driver, missing, wait_ms, lease_ms, permits, data, limit)
+        acquired = self._acquire_all(driver, acquisition, missing, wait_ms, lease_ms, permits, data, limit)
         if not outers:
             return acquired
         whole = None
@@ -634,6 +638,7 @@ class Client(BaseClient):
     def _acquire_all(
         self,
         driver: Driver,
+        acquisition: Acquisition,
         named: dict[bytes, str | bytes],
         wait_ms: int,
         lease_ms: int,
@@ -644,6 +649,7 @@ class Client(BaseClient):
         loss = Loss()
         call = AcquireAll(driver.machine, named, wait_ms, lease_ms, share, value, loss.notify)
         call.max_hold = max_hold
+        acquisition.waits_in(lambda: (call,), named)
         began = monotonic() if self._hook else 0.0
         try:
             return perform(
@@ -653,6 +659,7 @@ class Client(BaseClient):
                 self._backstop(wait_ms, len(named)),
             )
         except BaseException as error:
+            acquisition.explain(error)
             if self._hook:
                 self._hook.failed(named[call.key], began, error)
             raise
@@ -778,7 +785,7 @@ class Client(BaseClient):
                 term = Block(lambda: self._acquire(key, None, lease, True, permits, value, max_hold, leads=True))
                 with term as lock:
                     began, lock._fast = monotonic(), False
-                    lock._watched = ()  # the next term would wait for its own transaction
+                    lock._waits_for_commit = False  # the next term would wait for its own transaction
                     if not self._closed:
                         run(work, lock)
                     is_short = monotonic() - began < SHORT_TERM and not lock.lost.is_set()
@@ -828,7 +835,8 @@ class Client(BaseClient):
 
         The record is sent until it is confirmed or the lease ends. If that fails, or the lock is lost, the error is
         usually LeaseLost, and says "the job ran, but that is not recorded": another machine may repeat the work. Work
-        that releases its own lock is not recorded either, which is logged.
+        that releases its own lock is not recorded either, which is logged. If the work has written in a transaction of
+        Django that is still open, the key stays held, and the record is sent only if that transaction commits.
 
         Work that returns counts as done. So work that stops early because of a signal must raise an exception.
         The call raises TypeError if the work returns a list, tuple or set with a future that has not finished, and
@@ -839,6 +847,7 @@ class Client(BaseClient):
         driver, loss = self._drive(), Loss()
         call = self._once_call(driver, key, period, zone, wait, lease, share, loss.notify)
         call.max_hold = self._limit(max_hold)
+        call.unrecorded = Acquisition(driver, (), 1, 0, is_async=False).unrecorded_job(to_key(key))
         began = monotonic() if self._hook else 0.0
         try:
             lock = perform(
@@ -854,7 +863,6 @@ class Client(BaseClient):
         try:
             lock._fast = False
             with Job(key, call, lock) as job, lock:
-                lock._watched = ()  # after a failure, the next try would wait for its own transaction
                 check_items(work, run(work, lock), awaited=False)
                 if last := job.succeeded():
                     lock._keep(last, last=True)

@@ -105,5 +105,12 @@ class Unsupported(StileError):
     """The server does not support this feature."""
 
 
+class LateCommitWarning(UserWarning):
+    """A lock was released before the commit of its writes, so the next holder can overwrite them.
+
+    It comes once for each place in the code. To make it an error in pytest: -W error::stile_lock.LateCommitWarning
+    """
+
+
 class Closed(StileError):
     """The client was closed, or its own thread has failed. In the second case, __cause__ is that thread's error."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import functools
 import logging
-import math
+import sys
 import threading
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, NoReturn, Self, TypeVar
 
 from ._base import RELEASE_WAIT, BaseClient, Detached
@@ -18,11 +18,16 @@ from ._driver.runtime import monotonic
 from ._driver.waiter import Waiter
 from ._errors import LeaseLost, NotGranted, NotHeld, StileError, Undelivered, for_caller
 from ._events import Event
-from ._frameworks.reentry import Reentries, note, note_in_any_context, noted_locks, wait_while
+from ._frameworks.home import home_of_caller
+from ._frameworks.reentry import Reentries, note
+from ._frameworks.scope import Scope
+from ._frameworks.sessions import watch_sqlalchemy
 from ._frameworks.span import Span
-from ._frameworks.transaction import Enclosing, Transaction, transaction_of
-from ._machine import wire
-from ._machine.grant import CLIENT_CLOSED, COMMIT_WITHIN, Grant
+from ._frameworks.transaction import Transaction, transaction_of
+from ._frameworks.uncommitted import Enclosing, Uncommitted
+from ._frameworks.writes import uncommitted_writes, watch_django
+from ._machine.commit import COMMIT_WITHIN
+from ._machine.grant import Grant
 from ._machine.keep import Keep
 from ._machine.machine import Machine
 from ._machine.timers import NEVER
@@ -30,6 +35,8 @@ from ._unused import Unused
 from ._work import is_running, spans_of
 
 T = TypeVar("T")
+
+AFTER_ACQUIRE = "use the lock in a `with` block, which holds it until the commit, or commit before the release"
 
 
 class BaseHold(Guarded):
@@ -41,6 +48,9 @@ class BaseHold(Guarded):
     _reentries: Reentries | None = None
     _outers: tuple[BaseHold, ...] = ()  # if a transaction has acquired its keys again: the locks that own the grants
     _commit_by: float | None = None  # the limit for the transactions that its blocks have written in, once it counts
+    _scope: Scope | None = None  # of an exclusive lock, in a program that has Django or SQLAlchemy
+    _waits_for_commit = True  # if its block has written in a transaction of Django
+    _is_async: bool
 
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
@@ -52,6 +62,18 @@ class BaseHold(Guarded):
         self.shared = grants[0].share != 1
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
+        if ("django.db" in sys.modules or "sqlalchemy.orm" in sys.modules) and not self.shared:
+            self._open_scope()
+
+    def _open_scope(self) -> None:
+        if "django.db" in sys.modules:
+            watch_django()
+        if hasattr(sys.modules.get("sqlalchemy.orm"), "Session"):  # another thread may be importing it
+            watch_sqlalchemy()
+        previous, self._scope = self._scope, Scope(self)
+        if previous:
+            self._scope.is_job = previous.is_job
+            previous.close()
 
     @property
     def _name(self) -> str:
@@ -90,8 +112,8 @@ class BaseHold(Guarded):
         is none, the lock is released as usual. If the client knows that the lock is lost, a commit after the block
         raises LeaseLost and commits nothing. A commit inside the block is not checked, so check `held` first.
 
-        An exclusive block of Client that has written inside Django's `atomic` needs no such call, unless the commit may
-        come more than 60 seconds after the block.
+        An exclusive block that has written in a transaction of Django needs no such call, unless the transaction may be
+        idle, or keep another caller waiting, for more than 60 seconds.
 
         With SQLAlchemy, even a read after a commit inside the block begins a transaction, which then keeps the lock.
 
@@ -118,21 +140,50 @@ class BaseHold(Guarded):
         for lock in self._outers or (self,):
             lock._allow_reentry(span)
             lock._commit_by = None
+            lock._limit_commit(None)
 
-    def _outlast_writes(self, connection: Any) -> None:
+    def _uncommitted_writes(self) -> list[Uncommitted]:
+        return uncommitted_writes(self._scope, self._is_async) if self._scope and self._scope.transactions else []
+
+    def _hold_for_writes(self) -> None:
+        """A lock that is lost already is released as usual, and its block tells of the loss."""
+        transactions = self._uncommitted_writes()
+        if not (transactions and self._waits_for_commit and self.held):
+            return
+        home = home_of_caller(self._is_async)
+        for transaction in transactions:
+            transaction.lives_at(home)
+            for lock in self._outers or (self,):
+                lock._outlast_writes(transaction)
+        for acquisition in list(home.acquisitions):
+            if acquisition.is_waiting:
+                acquisition.retry_if_held()
+
+    def _outlast_writes(self, uncommitted: Uncommitted) -> None:
         """Postpones the release until the end of a transaction in which a block of this lock has written."""
-        transaction = Enclosing(connection)
+        transaction = Enclosing(uncommitted)
         self._commit_by = None
-        if not self._belongs_to(transaction):
-            self._grants[0].in_block = True
-            self._spans += (transaction,)
-            self._allow_reentry(transaction)
+        if self._belongs_to(transaction):
+            return
+        self._grants[0].in_block = True
+        self._spans += (transaction,)
+        self._transactions[transaction] = None
+        for grant in self._grants:
+            uncommitted.locks[self._driver, grant.key] = self
+            if self._is_async:
+                uncommitted.locks[self._driver.cluster, grant.key] = self
 
-    def _drop_implicit_spans(self) -> None:
+    def _begin_explicit_release(self) -> Scope | None:
+        """Returns the scope to warn for, if the lock has no block, and leaves uncommitted writes behind."""
+        is_plain = not (self._entered or self._released or self._outers or self._spans)
+        scope = self._scope if is_plain and self._uncommitted_writes() else None
+        if any(span.is_implicit for span in self._spans):
+            self._limit_commit(None)
         for span in self._spans:
             if span.is_implicit:
                 span.over = True
                 self._forbid_reentry(span)
+        return scope
 
     def _belongs_to(self, transaction: Transaction) -> bool:
         return any(known.database is transaction.database for known in list(self._transactions))
@@ -147,9 +198,8 @@ class BaseHold(Guarded):
 
     def _allow_reentry(self, transaction: Transaction) -> None:
         self._transactions[transaction] = None
-        remember = note_in_any_context if transaction.is_implicit else note
         for grant in self._grants:
-            remember(self._driver, grant.key, self)
+            note(self._driver, grant.key, self)
 
     def _forbid_reentry(self, span: Span) -> None:
         """Makes the next transaction of that database wait, since a future or a block may still use the lock."""
@@ -182,6 +232,8 @@ class BaseHold(Guarded):
         grants = {grant.key: grant for outer in owners for grant in outer._grants}
         lock = cls(owners[0]._client, owners[0]._driver, [grants[key] for key in keys], tuple(keys.values()), loss)
         lock._outers = owners
+        if lock._scope:
+            lock._scope.owned_by(owners)
         lock._leases = [grant for outer in owners for grant in outer._leases]
         try:
             for outer in owners:
@@ -248,15 +300,21 @@ class BaseHold(Guarded):
         if self._entered:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
+        if self._scope and not self._scope.is_innermost:  # another thread or task may have acquired it
+            self._open_scope()
         self._loss.begin_work(self._driver, self._leases)
 
     def _end_work(self) -> None:
         """The block has ended, or its user has given the lock up. A future that it has returned is still work."""
+        if self._scope:
+            self._scope.close()
         if not (self._spans and any(map(is_running, self._spans))):
             self._loss.end_work()
 
     def _outlast(self, func: Callable[..., object], result: T, awaited: bool) -> T:
         """Returns the result of a decorated function, unless its work would run without the lock."""
+        if self._scope:
+            self._scope.is_of(func)
         self._spans += spans_of(func, result, awaited)
         return result
 
@@ -265,28 +323,26 @@ class BaseHold(Guarded):
         spans = [span for span in self._spans if not span.over and (span.watched or span.is_open())]
         for span in spans:
             if not span.watched:
-                check = self._check_not_passed_on if span.is_implicit else self._check_not_lost
-                span.watch(check, functools.partial(self._span_ended, span))
+                span.watch(self._check_not_lost, functools.partial(self._span_ended, span))
                 span.watched = True
         if any(span.is_implicit for span in spans):
-            self._limit_commit(applies=all(span.is_implicit for span in spans))
+            self._limit_commit(self._due(is_in_use=not all(span.is_implicit for span in spans)))
         return bool(spans)
 
-    def _limit_commit(self, applies: bool) -> None:
-        """Ends a deadlock between two keys, or a key and a row, which neither the database nor the server can see."""
-        if applies and self._commit_by is None:
+    def _due(self, is_in_use: bool) -> float | None:
+        """Returns the time from which the lock may be lost while it waits for a commit, or None if it has no limits."""
+        if self._was_asked_to_hold():
+            return None
+        if is_in_use:
+            return NEVER
+        if self._commit_by is None:
             self._commit_by = monotonic() + COMMIT_WITHIN
-        until = self._commit_by if applies and self._commit_by else NEVER
-        if not self._driver.inherited:
-            for grant in self._grants:
-                self._driver.post(functools.partial(_limit_commit, grant, until))
+        return self._commit_by
 
-    def _check_not_passed_on(self) -> None:
-        """A client may be closed between its block and the commit. The key then stays held until the lease ends."""
-        now = monotonic()
-        only_closed = all(grant.why == CLIENT_CLOSED and now < grant.expires for grant in self._leases)
-        if not only_closed:
-            self._check_not_lost()
+    def _limit_commit(self, due: float | None) -> None:
+        for span in self._spans:
+            if isinstance(span, Enclosing) and not span.over:
+                span.uncommitted.limit(self._driver, self._grants, due)
 
     def _check_not_lost(self) -> None:
         if not (self._released or self.held):
@@ -296,7 +352,10 @@ class BaseHold(Guarded):
         span.over = True
         self._forbid_reentry(span)
         try:
-            self._release_after_span()
+            if span.may_wait:
+                self._release_after_span()
+            else:
+                self._release_later()
         except StileError as lost:  # the work is done, so an exception would mislead
             self._driver.log.tell(logging.WARNING, "after the end of its block: %s", lost)
 
@@ -403,27 +462,6 @@ class BaseHold(Guarded):
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
-
-
-def _limit_commit(grant: Grant, until: float, machine: Machine, now: float) -> None:
-    grant.limit_commit(until)
-
-
-def held_by_transaction(driver: Driver, key: bytes, share: int, wait_ms: int) -> BaseHold | None:
-    """Returns the lock with which the caller's open transaction holds the key. The numbers are as on the wire."""
-    noted: Iterable[BaseHold] = noted_locks(driver, key)
-    for outer in noted:
-        if outer._in_transaction():
-            break
-    else:
-        return None
-    if (share or math.inf) < (outer._grants[0].share or math.inf):
-        raise RuntimeError(
-            f"this transaction shares {wire.show(key)} with more holders than it now asks for, and would wait for its "
-            "own commit: acquire the stricter lock first"
-        )
-    wait_while(functools.partial(outer._is_in_use, key), key, wait_ms, driver.log)
-    return outer
 
 
 class BaseBlock[H: BaseHold](Guarded):

@@ -10,11 +10,12 @@ import traceback
 from ._driver.interrupt import is_interrupt
 from ._driver.runtime import monotonic
 from ._errors import StileError
+from ._frameworks.home import home_of_caller
 from ._handle import BaseLock
 from ._machine.keep import Keep
-from ._machine.once import OnceCall
+from ._machine.once import NOT_RECORDED, OnceCall
+from ._pending_record import PendingRecord
 
-NOT_RECORDED = "the job ran, but that is not recorded"
 EXITED = (
     "the job has called sys.exit(0), so it may run again. Let a job that has succeeded return. Call a command of click "
     "with standalone_mode=False, and raise an exception if that returns a status other than 0. A job that stops early "
@@ -29,15 +30,25 @@ class Job:
         self._key, self._call = key, call
         self._lock = lock
         self._done = False
+        lock._waits_for_commit = False  # after a failure, the next try would wait for its own transaction
+        if lock._scope:
+            lock._scope.is_job = True
         self._handled_by_caller = sys.exception()
 
     def succeeded(self) -> Keep | None:
-        """Returns the request that records the job, if there is one to send."""
+        """Returns the request that records the job, if there is one to send now."""
         self._done = True
         if self._lock._released:
             self._warn("the job has released its own lock, so it may run again")
             return None
-        return self._call.finish(time.time(), monotonic())
+        last = self._call.finish(time.time(), monotonic())
+        transactions = self._lock._uncommitted_writes()
+        if not (last and transactions and self._lock.held):
+            return last
+        for transaction in transactions:
+            transaction.lives_at(home_of_caller(self._lock._is_async))
+        self._lock._spans += (PendingRecord(self._call, self._lock, transactions),)
+        return None
 
     def __enter__(self) -> Job:
         return self

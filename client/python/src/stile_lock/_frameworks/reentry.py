@@ -2,29 +2,20 @@
 
 An acquire does not name its transaction. So the transaction is known by the thread or task that has called
 hold_until_commit, and by its context: asyncio.to_thread and the web frameworks give each call in a thread pool its own.
-The transaction of an enclosing `atomic` is known by its thread alone, as Django's connections are.
+The transaction of an enclosing `atomic` is known by its thread alone, as Django's connections are: see home.py.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextvars
-import logging
-import math
 import threading
-import time
 import weakref
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
-from .._driver.log import Log
-from .._driver.runtime import monotonic, this_thread
-from .._errors import NotGranted
-from .._machine import wire
-from .._machine.long_wait import LONG_WAIT
+from .._driver.runtime import this_thread
 from .span import Span
-
-LOOK_AGAIN = 0.005
 
 
 class _Noted(NamedTuple):
@@ -33,7 +24,6 @@ class _Noted(NamedTuple):
 
 
 _noted: contextvars.ContextVar[_Noted | None] = contextvars.ContextVar("stile_lock.until_commit", default=None)
-_in_any_context: weakref.WeakValueDictionary[tuple[object, object, bytes], Any] = weakref.WeakValueDictionary()
 
 
 def _owner() -> object:
@@ -53,34 +43,14 @@ def note(driver: object, key: bytes, lock: object) -> None:
     noted.locks[driver, key] = lock
 
 
-def note_in_any_context(driver: object, key: bytes, lock: object) -> None:
-    _in_any_context[_owner(), driver, key] = lock
+def has_noted() -> bool:
+    return _noted.get() is not None
 
 
-def noted_locks(driver: object, key: bytes) -> tuple[Any, ...]:
-    """Returns the locks that this thread or task has noted for the key. They may have been released since."""
+def noted_lock(driver: object, key: bytes) -> Any:
+    """Returns the lock that this thread or task has noted for the key, or None. It may have been released since."""
     noted = _noted.get()
-    if noted is None and not _in_any_context:
-        return ()
-    owner = _owner()
-    in_context = noted.locks.get((driver, key)) if noted and noted.owner == owner else None
-    return tuple(filter(None, (in_context, _in_any_context.get((owner, driver, key)))))
-
-
-def wait_while(is_in_use: Callable[[], bool], key: bytes, wait_ms: int, log: Log) -> None:
-    """Waits in this process, because the server would not pass the key on before the caller's own commit."""
-    text = f"{wire.show(key)} is in use by a block or a future of this thread's own transaction"
-    began = monotonic()
-    within = wait_ms / 1000 if wait_ms else math.inf
-    has_warned = False
-    while is_in_use():
-        waited = monotonic() - began
-        if waited >= within:
-            raise NotGranted(text)
-        if waited >= LONG_WAIT and not has_warned:
-            has_warned = True
-            log.tell(logging.WARNING, "still waiting: %s", text)
-        time.sleep(LOOK_AGAIN)
+    return noted.locks.get((driver, key)) if noted and noted.owner == _owner() else None
 
 
 class Reentries(Span):

@@ -10,6 +10,7 @@ class Span:
 
     watched = over = False
     is_implicit = False  # the program has not asked for it, so the lock waits for it only for a limited time
+    may_wait = True  # for the answer to the release that follows its end
 
     def is_open(self) -> bool:
         raise NotImplementedError

@@ -8,18 +8,21 @@ import sys
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .._driver.runtime import monotonic
 from .._errors import LeaseLost
 from .._private import require
 from .span import Span
 
 _HOLDERS = "_stile_lock_holders"  # the attribute of a connection or session that lists its postponed releases
+_SHADOWED = "_stile_lock_shadowed"  # the one that has the methods which others had set on the connection
+_SLOW_RELEASE = 0.5
 
 
 def transaction_of(database: Any) -> Transaction:
     if _is_a(database, "django.utils.connection", "ConnectionProxy"):
         database = sys.modules["django.db"].connections[database.alias]  # that of the present thread
     if _is_a(database, "django.db.backends.base.base", "BaseDatabaseWrapper"):
-        return _Django(database)
+        return Django(database)
     if hasattr(database, "session_factory") and callable(database):
         database = database()  # a scoped_session
     database = getattr(database, "sync_session", None) or getattr(database, "sync_connection", None) or database
@@ -38,8 +41,50 @@ def _is_a(value: object, module: str, name: str) -> bool:
 
 
 class _Holder(NamedTuple):
+    span: Span
     check: Callable[[], None]
     ended: Callable[[], None]
+
+
+class Holders:
+    """What waits for the end of one transaction. A task may add to it while the transaction's thread ends it."""
+
+    is_over = committed = False
+
+    def __init__(self) -> None:
+        self._holders: list[_Holder] = []
+
+    def add(self, span: Span, check: Callable[[], None], ended: Callable[[], None]) -> None:
+        self._holders.append(_Holder(span, check, ended))
+        if self.is_over:
+            self._tell(may_wait=False)
+
+    def check(self) -> None:
+        for holder in list(self._holders):
+            holder.check()
+
+    def end(self, committed: bool) -> None:
+        self.committed = committed
+        self.is_over = True
+        self._tell(may_wait=True)
+
+    def _tell(self, may_wait: bool) -> None:
+        """After one slow release the others go on in the background, so that an outage delays a commit only once."""
+        while holder := self._take():
+            began = monotonic()
+            try:
+                holder.span.may_wait = may_wait
+                holder.ended()
+            except BaseException:  # an interrupt must not keep the other locks
+                self._tell(may_wait=False)
+                raise
+            may_wait = may_wait and monotonic() - began < _SLOW_RELEASE
+
+    def _take(self) -> _Holder | None:
+        try:
+            return self._holders.pop()
+        except IndexError:
+            return None
 
 
 class Transaction(Span):
@@ -51,27 +96,21 @@ class Transaction(Span):
         self.database = database
 
     def watch(self, check: Callable[[], None], ended: Callable[[], None]) -> None:
+        self.listen().add(self, check, ended)
+
+    def listen(self) -> Holders:
         if _HOLDERS not in vars(self.database):
-            vars(self.database)[_HOLDERS] = []
+            vars(self.database)[_HOLDERS] = Holders()
             self._listen()
-        vars(self.database)[_HOLDERS].append(_Holder(check, ended))
+        holders: Holders = vars(self.database)[_HOLDERS]
+        return holders
 
     def _listen(self) -> None:
         raise NotImplementedError
 
 
 def _check(database: object, *_: object) -> None:
-    for holder in vars(database)[_HOLDERS]:
-        holder.check()
-
-
-def _end(holders: list[_Holder]) -> None:
-    while holders:
-        try:
-            holders.pop().ended()
-        except BaseException:  # an interrupt must not keep the other locks
-            _end(holders)
-            raise
+    vars(database)[_HOLDERS].check()
 
 
 class _Session(Transaction):
@@ -89,7 +128,9 @@ class _Session(Transaction):
     @staticmethod
     def _ended(session: object, transaction: Any) -> None:
         if transaction.parent is None:
-            _end(vars(session)[_HOLDERS])
+            holders = vars(session)[_HOLDERS]
+            vars(session)[_HOLDERS] = Holders()
+            holders.end(committed=False)  # only the record of a job asks, and that waits for no session
 
 
 class _Intercepted(Transaction):
@@ -100,6 +141,7 @@ class _Intercepted(Transaction):
     rollback: str
     ends: tuple[str, ...]  # the transaction is over when one of these has returned, or commit has
     may_end: tuple[str, ...] = ()  # after these, is_open tells
+    may_commit: tuple[str, ...] = ()  # if one of these ends the transaction, it has committed
     ends_by_failing = False
 
     def __init__(self, database: Any) -> None:
@@ -109,7 +151,7 @@ class _Intercepted(Transaction):
 
     def _listen(self) -> None:
         attributes = vars(self.database)
-        self._shadowed = {name: attributes[name] for name in self._names if name in attributes}
+        attributes[_SHADOWED] = {name: attributes[name] for name in self._names if name in attributes}
         for name in self._names:
             attributes[name] = functools.partial(self._call, name, getattr(self.database, name))
 
@@ -120,32 +162,34 @@ class _Intercepted(Transaction):
             except LeaseLost:
                 getattr(self.database, self.rollback)()  # neither library does that after such an error of a commit
                 raise
-        over = self.ends_by_failing
+        over, committed = self.ends_by_failing, False
         try:
             result = method(*args, **kwargs)
             over = name not in self.may_end
+            committed = name == self.commit or name in self.may_commit
             return result
         finally:
             if over or not self.is_open():
-                self._stop()
+                self.stop(committed)
 
-    def _stop(self) -> None:
+    def stop(self, committed: bool) -> None:
         attributes = vars(self.database)
         if (holders := attributes.pop(_HOLDERS, None)) is not None:
             for name in self._names:
                 attributes.pop(name, None)
-            attributes.update(self._shadowed)
-            _end(holders)
+            attributes.update(attributes.pop(_SHADOWED, {}))
+            holders.end(committed)
 
 
-class _Django(_Intercepted):
+class Django(_Intercepted):
     """on_commit would not do: Django tells nobody of a rollback, or that a commit is about to begin."""
 
     library = "Django"
     begins_by_itself = False
     commit, rollback = "commit", "rollback"
     ends = ("rollback",)
-    may_end = ("close", "savepoint_commit", "set_autocommit")
+    may_commit = ("savepoint_commit", "set_autocommit")
+    may_end = ("close", *may_commit)
 
     def __init__(self, database: Any) -> None:
         super().__init__(database)
@@ -159,33 +203,6 @@ class _Django(_Intercepted):
         if connection.atomic_blocks:  # those of a TestCase last for the whole test, and never commit
             return not all(block._from_testcase for block in connection.atomic_blocks)
         return not connection.autocommit
-
-
-class Enclosing(_Django):
-    """The transaction of an `atomic` around a block, for which the program has not called hold_until_commit."""
-
-    is_implicit = True
-
-    def __init__(self, database: Any) -> None:
-        super().__init__(database)
-        # A fixture may have put an `atomic` of its own around those of the test. None of them ever commits.
-        blocks = enumerate(database.atomic_blocks, start=1)
-        self._blocks_of_test = max((count for count, block in blocks if block._from_testcase), default=0)
-
-    def is_open(self) -> bool:
-        is_back_in_test = 0 < len(self.database.atomic_blocks) <= self._blocks_of_test
-        return not is_back_in_test and super().is_open()
-
-    def has_visible_end(self) -> bool:
-        """In a TestCase, the program's outermost `atomic` stands for the transaction, and ends with its savepoint.
-
-        Without a savepoint, as in Django's own delete(), that end calls no method of the connection.
-        """
-        blocks = self.database.atomic_blocks
-        own = len(blocks) - self._blocks_of_test
-        if own == 0:
-            return False
-        return own == len(blocks) or self.database.savepoint_ids[-own] is not None
 
 
 class _Connection(_Intercepted):

@@ -1,83 +1,104 @@
-"""Whether a block has written in a transaction of Django that encloses it.
+"""Sees the writes that locks make in the transactions of Django.
 
-The next holder would not see such a write before the commit, so the lock must last until then. SQLAlchemy has no
-counterpart: it has no session of the present thread, and a session may send its changes only with the commit.
+The next holder would not see such a write before the commit, so the lock must last until then. The methods of Django's
+cursor are wrapped, because a task can't reach the connection of the thread that will run its statements.
 """
 
 from __future__ import annotations
 
-import re
+import functools
+import importlib
 import sys
-import threading
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any
 
-from .transaction import Enclosing
+from .._driver.runtime import monotonic
+from .home import home_of_caller
+from .scope import Scope, innermost_scope, open_scopes
+from .statements import is_write
+from .uncommitted import Uncommitted, begin_uncommitted, uncommitted_of
 
-T = TypeVar("T")
-
-_FIRST_WORD = re.compile(r"(?:[\s(]|--[^\n]*|/\*.*?\*/)*+(\w*)", re.DOTALL)
-_READS = frozenset("SELECT VALUES TABLE SHOW SET RESET PRAGMA FETCH CLOSE SAVEPOINT RELEASE ROLLBACK".split())
-_MAY_WRITE = frozenset(["WITH", "EXPLAIN"])
-_CHANGE = re.compile(r"\b(?:INSERT|(?<!FOR )(?<!KEY )UPDATE|DELETE|MERGE|REPLACE\s+INTO)\b", re.IGNORECASE)
-
-
-def is_write(statement: object) -> bool:
-    """An unknown statement counts as a write, because a lock that ends too early loses an update in silence."""
-    match = _FIRST_WORD.match(statement) if isinstance(statement, str) else None
-    if match is None:
-        return True
-    word = match[1].upper()
-    if word in _MAY_WRITE:
-        return _CHANGE.search(match.string) is not None
-    return word not in _READS
+_BEGAN = "_stile_lock_began"  # the attribute of a connection that tells when its autocommit was last turned off
 
 
-class _Counter:
-    """Counts the writes of a connection, as one of its execute_wrappers. It stays, so no block has to remove it."""
-
-    writes = 0
-
-    def __call__(self, execute: Callable[..., T], sql: object, params: object, many: bool, context: object) -> T:
-        if is_write(sql):
-            self.writes += 1
-        return execute(sql, params, many, context)
-
-
-def _counter_of(connection: Any) -> _Counter:
-    for wrapper in connection.execute_wrappers:
-        if isinstance(wrapper, _Counter):
-            return wrapper
-    counter = _Counter()
-    connection.execute_wrappers.insert(0, counter)  # Django removes the program's own wrappers from the end
-    return counter
-
-
-class Watched(NamedTuple):
-    """A transaction that was open when a block began."""
-
-    transaction: Enclosing
-    counter: _Counter
-    writes_before: int
-    thread: int
-
-    def has_writes(self) -> bool:
-        """Only the connection's own thread may touch it. Another thread can end a block that is in a generator."""
-        is_own_thread = threading.get_ident() == self.thread
-        return is_own_thread and self.counter.writes > self.writes_before and self.transaction.is_open()
-
-
-def watch_transactions() -> list[Watched]:
-    """Returns the transactions of this thread's `atomic` blocks, one for each database."""
-    connections = getattr(sys.modules.get("django.db"), "connections", None)
-    # The attribute is cached by the first use of a connection. Reading it earlier would load the program's settings.
-    if connections is None or "settings" not in vars(connections):
-        return []
+@functools.cache
+def watch_django() -> None:
     if sys.modules["django"].VERSION < (4, 1):  # it does not tell the transaction of a test from others
-        return []
-    watched = []
-    for connection in connections.all(initialized_only=True):
-        if connection.in_atomic_block and (transaction := Enclosing(connection)).has_visible_end():
-            counter = _counter_of(connection)
-            watched.append(Watched(transaction, counter, counter.writes, threading.get_ident()))
-    return watched
+        return
+    cursor = importlib.import_module("django.db.backends.utils").CursorWrapper
+    cursor.execute = _noting_sql(cursor.execute)
+    cursor.executemany = _noting_sql(cursor.executemany)
+    cursor.callproc = _noting_call(cursor.callproc)
+    connection = importlib.import_module("django.db.backends.base.base").BaseDatabaseWrapper
+    connection.set_autocommit = _noting_time(connection.set_autocommit)
+
+
+def _noting_sql[T](method: Callable[..., T]) -> Callable[..., T]:
+    @functools.wraps(method)
+    def execute(cursor: Any, sql: object, *args: Any, **kwargs: Any) -> T:
+        transaction = _note(cursor.db, sql)
+        result = method(cursor, sql, *args, **kwargs)
+        if transaction:
+            transaction.executed(sql)
+        return result
+
+    return execute
+
+
+def _noting_call[T](method: Callable[..., T]) -> Callable[..., T]:
+    @functools.wraps(method)
+    def callproc(cursor: Any, *args: Any, **kwargs: Any) -> T:
+        _note(cursor.db, "CALL")
+        return method(cursor, *args, **kwargs)
+
+    return callproc
+
+
+def _noting_time[T](method: Callable[..., T]) -> Callable[..., T]:
+    @functools.wraps(method)
+    def set_autocommit(connection: Any, *args: Any, **kwargs: Any) -> T:
+        vars(connection)[_BEGAN] = monotonic()
+        return method(connection, *args, **kwargs)
+
+    return set_autocommit
+
+
+def _note(connection: Any, sql: object) -> Uncommitted | None:
+    """A write counts even if it fails. Returns the connection's transaction, if a lock has written in it."""
+    if connection.autocommit and not connection.in_atomic_block:
+        return None
+    transaction = uncommitted_of(connection)
+    if transaction:
+        transaction.activity.active_at = monotonic()
+    innermost = innermost_scope()
+    if innermost is None or transaction in innermost.transactions or not is_write(sql):
+        return transaction
+    transaction = transaction or begin_uncommitted(connection, _began(connection))
+    if transaction:
+        _tell_scopes(transaction)
+    return transaction
+
+
+def _began(connection: Any) -> float:
+    """Without autocommit, one transaction follows the other, and each encloses every block."""
+    is_of_atomic = connection.in_atomic_block and connection.commit_on_exit
+    return float(vars(connection).get(_BEGAN, 0.0)) if is_of_atomic else 0.0
+
+
+def _tell_scopes(transaction: Uncommitted) -> None:
+    for scope in open_scopes():
+        if transaction in scope.transactions:
+            return  # and so do the outer ones
+        scope.transactions = dict.fromkeys([*_still_open(scope), transaction])
+
+
+def _still_open(scope: Scope) -> list[Uncommitted]:
+    return [transaction for transaction in scope.transactions if not transaction.is_over]
+
+
+def uncommitted_writes(scope: Scope, is_async: bool) -> list[Uncommitted]:
+    """Returns the open transactions in which the scope has written, but not those of work that it has only started."""
+    transactions = _still_open(scope)
+    if is_async:
+        return [transaction for transaction in transactions if transaction.began <= scope.began]
+    return [transaction for transaction in transactions if transaction.home is home_of_caller(is_async=False)]

@@ -31,6 +31,7 @@ MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a du
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
 RESTART_PAUSE = 0.25  # between two looks while the servers may be restarting
+NOT_RECORDED = "the job ran, but that is not recorded"
 SHARE_LIMITS = "their --max-lease or the account's max-lease and max-hold"
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
@@ -59,6 +60,7 @@ class OnceCall(Script):
     """Ends with the lock of the key, or with the reason why the work does not run here."""
 
     needs_sign_of_life = False  # the user has given no wait
+    unrecorded: tuple[int, bytes] | None = None  # the token and the record of a job in the caller's own transaction
 
     def __init__(
         self,
@@ -141,7 +143,7 @@ class OnceCall(Script):
                     raise
                 yield Pause(self.machine, RESTART_PAUSE, None)
                 continue
-            record = read_record(look.holder.value) if look.holder else None
+            record = self._record_of(look.holder) if look.holder else None
             is_own = look.holder and any(release.is_for(look.holder.token) for release in releases)
             may_be_dead = False
             if look.holder and record is None and not is_own:
@@ -150,7 +152,8 @@ class OnceCall(Script):
             waits_extra = over and may_be_dead and self._now < extra_waits_end
             if look.holder and record is not None and record.until:
                 until = record.until.timestamp()
-                self._compare_clocks(record.by, until, look.holder.expires_in)
+                if look.holder.value:
+                    self._compare_clocks(record.by, until, look.holder.expires_in)
                 if until > horizon:
                     self._compare_periods(record, look.holder.token)
                     self.result = record
@@ -182,6 +185,10 @@ class OnceCall(Script):
                         if was_ignored or refusals * AFTER_TRY > RETRY_FOR:
                             raise
                         yield Pause(self.machine, AFTER_TRY, None)
+
+    def _record_of(self, holder: Holder) -> OnceResult | None:
+        token, value = self.unrecorded or (0, b"")
+        return read_record(value if holder.token == token else holder.value)
 
     def _awaits_restart(self, wait_ends: float) -> bool:
         """Whether the call looks again, although no server can be reached."""
@@ -258,11 +265,17 @@ class OnceCall(Script):
                 f"{probe.grant.lease:.0f} s at most: raise {limits}"
             )
 
+    def left(self, wall: float) -> float:
+        return self._until - wall
+
+    def record(self, wall: float) -> bytes:
+        return write_record(self._until, wall, self.machine.name)
+
     def finish(self, wall: float, now: float) -> Keep | None:
         """Returns the last request for the lock after the work has succeeded, or None if the period is over."""
-        left = self._until - wall
+        left = self.left(wall)
         if left < 0.001:
             return None
         if not self._records:
             return Keep(self.grants[0], wire.milliseconds(left), None)
-        return Finish(self.grants[0], now + left, write_record(self._until, wall, self.machine.name))
+        return Finish(self.grants[0], now + left, self.record(wall))
