@@ -51,6 +51,7 @@ func main() {
 		if err == nil {
 			err = c.Do(ctx, fmt.Sprint("orders/", id), func(ctx context.Context, lock *client.Lock) error {
 				time.Sleep(*work) // prepare it; another worker may repeat this step
+				// The transaction commits inside the lock, so the next worker sees the shipment.
 				return guard.Do(ctx, db, nil, lock, func(tx *sql.Tx) error { return ship(ctx, tx, id, lock) })
 			}, client.Lease(*lease), client.Wait(-1))
 		}

@@ -4,9 +4,11 @@
 //
 //	var guard fencesql.Guard // and once, at set-up: guard.CreateTable(ctx, db)
 //
-//	err := guard.Do(ctx, db, nil, lock, func(tx *sql.Tx) error {
-//		_, err := tx.ExecContext(ctx, `UPDATE doc SET body = $1 WHERE id = $2`, body, id)
-//		return err
+//	err := c.Do(ctx, "doc/7", func(ctx context.Context, lock *client.Lock) error {
+//		return guard.Do(ctx, db, nil, lock, func(tx *sql.Tx) error { // commits inside the lock
+//			_, err := tx.ExecContext(ctx, `UPDATE doc SET body = $1 WHERE id = 7`, body)
+//			return err
+//		})
 //	})
 //	if errors.Is(err, fence.ErrStale) {
 //		// a later holder has used the guard; nothing was written

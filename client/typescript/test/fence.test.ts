@@ -58,6 +58,31 @@ async function checkRecipe(db: unknown, rows: (sql: string) => unknown, isMysql 
 	assert.equal(await body(), "old repeated next");
 }
 
+/** Runs the README's transaction, which must have ended when the lock is released. */
+async function checkTransaction(pool: pg.Pool): Promise<void> {
+	const code = recipe("client/typescript/README.md", "// before the release");
+	const program = new Function("locks", "db", "sign", `return (async () => {${code}})()`);
+	const atRelease: unknown[] = [];
+	const locks = {
+		async lock(_key: string, block: () => Promise<void>) {
+			try {
+				await block();
+			} finally {
+				atRelease.push((await pool.query("SELECT body FROM doc FOR UPDATE NOWAIT")).rows[0].body);
+			}
+		},
+	};
+	const db = await pool.connect();
+	try {
+		await program(locks, db, () => db.query("UPDATE doc SET body = 'signed'"));
+		const fails = () => db.query("UPDATE doc SET body = 'half'").then(() => Promise.reject(new Error("no ink")));
+		await assert.rejects(program(locks, db, fails), /no ink/);
+	} finally {
+		db.release();
+	}
+	assert.deepEqual(atRelease, ["signed", "signed"]);
+}
+
 test("a row refuses a token that is lower than the greatest it has seen", async () => {
 	// It has the same statements as better-sqlite3, which would have to be compiled.
 	using db = new DatabaseSync(":memory:");
@@ -89,6 +114,7 @@ test("the same in PostgreSQL, with quoted names", { skip }, async () => {
 	assert.throws(() => update(pool, "doc", { id: 7 }, { 'id" = 1 --': 0 }, TOKEN), /invalid table or column/);
 	assert.deepEqual((await pool.query('SELECT "fullText" FROM doc')).rows, [{ fullText: "new" }]);
 	await checkRecipe(pool, async (sql) => (await pool.query(sql)).rows);
+	await checkTransaction(pool);
 });
 
 test("the same in MariaDB, where tokens that a double can't tell apart differ", { skip: noMariadb }, async () => {

@@ -104,7 +104,8 @@ async fn postgres_refuses_stale_holders() -> Result<(), Box<dyn Error>> {
     assert_eq!(rows, [("earlier share", new.token().try_into()?), ("other", 0)]);
 
     db.batch_execute("DROP RULE frozen ON doc").await?;
-    sign(&locks, &db).await?;
+    let mut db = db;
+    sign(&locks, &mut db).await?;
     let signed: String = db.query_one("SELECT body FROM doc WHERE id = 7", &[]).await?.get(0);
     assert_eq!(signed, "earlier share Signed.");
     Ok(())
