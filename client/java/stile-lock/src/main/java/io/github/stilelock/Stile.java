@@ -2,6 +2,7 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
+import io.github.stilelock.internal.driver.Blocks;
 import io.github.stilelock.internal.driver.Driver;
 import io.github.stilelock.internal.driver.Futures;
 import io.github.stilelock.internal.driver.Log;
@@ -501,7 +502,7 @@ public final class Stile implements AutoCloseable {
   public <T extends @Nullable Object, E extends Exception> T callLocked(
       String key, LockOptions options, LockedCallable<T, E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    T result = acquire(key, options.blockTerms(key)).callAndClose(work);
+    T result = acquireForBlock(key, options, options.blockTerms(key)).callAndClose(work);
     return lazyResults.check(result, work, key);
   }
 
@@ -541,7 +542,13 @@ public final class Stile implements AutoCloseable {
   public <E extends Exception> void runLocked(
       String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    acquire(key, options.blockTerms(key)).runAndClose(work);
+    acquireForBlock(key, options, options.blockTerms(key)).runAndClose(work);
+  }
+
+  private StileLock acquireForBlock(String key, LockOptions options, Terms terms)
+      throws InterruptedException {
+    Blocks.called(key, options.share(), /* isJob= */ false);
+    return acquire(key, terms);
   }
 
   /** Calls {@link #runIfFree(String, LockOptions, LockedRunnable)} with the default options. */
@@ -574,7 +581,7 @@ public final class Stile implements AutoCloseable {
   private Optional<StileLock> acquireIfFree(String key, LockOptions options)
       throws InterruptedException {
     try {
-      return Optional.of(acquire(key, options.blockTerms(key).ifFree()));
+      return Optional.of(acquireForBlock(key, options, options.blockTerms(key).ifFree()));
     } catch (NotGrantedException e) {
       return emptyIfTaken(e);
     }
@@ -740,6 +747,7 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     options.checkLimitsHolders("runOnce");
     Once once = driver.once(options.blockTerms(key), every.period, new RealTime(driver));
+    Blocks.called(key, options.share(), /* isJob= */ true);
     long start = startOfWait();
     var job = new OnceJob<>(driver, once, work);
     OnceResult notHere;
@@ -900,6 +908,9 @@ public final class Stile implements AutoCloseable {
       Collection<String> keys, LockOptions options, LockGroup.Work<T, E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
+    if (!keys.isEmpty()) {
+      Blocks.called(keys.iterator().next(), options.share(), /* isJob= */ false);
+    }
     LockGroup group = acquireAll(keys, options, /* inBlock= */ true);
     String firstKey = group.locks().keySet().iterator().next();
     return lazyResults.check(group.callAndClose(work), work, firstKey);

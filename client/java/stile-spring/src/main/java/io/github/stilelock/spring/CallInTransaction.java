@@ -4,7 +4,6 @@ import io.github.stilelock.LockedCallable;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
 import java.lang.reflect.Method;
-import java.time.Duration;
 import java.util.List;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
@@ -18,29 +17,20 @@ import org.springframework.util.ClassUtils;
 /**
  * One call of a {@link WithLock} method, whose lock is held until the caller's transactions have
  * ended. Spring does not see statements, so a method counts as writing in those transactions unless
- * its {@code @Transactional} says otherwise.
+ * its {@code @Transactional} suspends them.
  */
 final class CallInTransaction {
-  /** What a method does with its caller's transaction. */
-  enum Use {
-    NONE,
-    READS,
-    WRITES;
-
-    static Use of(Method method, ConfigurableBeanFactory beans) {
-      var source = new AnnotationTransactionAttributeSource(/* publicMethodsOnly= */ false);
-      source.setEmbeddedValueResolver(new EmbeddedValueResolver(beans));
-      var declared = source.getTransactionAttribute(method, method.getDeclaringClass());
-      if (declared == null) {
-        return WRITES;
-      }
-      return switch (declared.getPropagationBehavior()) {
-        case TransactionDefinition.PROPAGATION_REQUIRES_NEW,
-            TransactionDefinition.PROPAGATION_NOT_SUPPORTED ->
-            NONE;
-        default -> declared.isReadOnly() ? READS : WRITES;
-      };
+  /** Spring ignores {@code readOnly} of a method that joins a transaction, and so does this. */
+  static boolean mayJoin(Method method, ConfigurableBeanFactory beans) {
+    var source = new AnnotationTransactionAttributeSource(/* publicMethodsOnly= */ false);
+    source.setEmbeddedValueResolver(new EmbeddedValueResolver(beans));
+    var declared = source.getTransactionAttribute(method, method.getDeclaringClass());
+    if (declared == null) {
+      return true;
     }
+    int propagation = declared.getPropagationBehavior();
+    return propagation != TransactionDefinition.PROPAGATION_REQUIRES_NEW
+        && propagation != TransactionDefinition.PROPAGATION_NOT_SUPPORTED;
   }
 
   /** Acquires the lock, and runs a block as {@link Stile#callLocked} does. */
@@ -70,7 +60,7 @@ final class CallInTransaction {
   }
 
   /** Runs the method under a new lock. */
-  @Nullable Object acquire(Stile client, Duration limit, Locker locker) throws Exception {
+  @Nullable Object acquire(Stile client, HoldLimit.Times limit, Locker locker) throws Exception {
     Object returned =
         locker.callLocked(lock -> {
           boolean joined = run(lock);
@@ -83,7 +73,7 @@ final class CallInTransaction {
   }
 
   /** Returns the future that makes the client hold the lock beyond the block. */
-  private Object postpone(Stile client, StileLock lock, Duration limit) {
+  private Object postpone(Stile client, StileLock lock, HoldLimit.Times limit) {
     var release = new PostponedRelease(client, lock, name, limit);
     written.forEach(transaction -> transaction.hold(release));
     release.blockReturned(result);

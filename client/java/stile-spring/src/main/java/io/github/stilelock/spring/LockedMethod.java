@@ -6,9 +6,10 @@ import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnot
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.LockedCallable;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
-import io.github.stilelock.spring.CallInTransaction.Use;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Method;
 import java.lang.reflect.UndeclaredThrowableException;
@@ -46,10 +47,14 @@ final class LockedMethod {
   private static final String STALE_TRANSACTION =
       "was called in an open transaction, which may have read its data before the lock, so updates"
           + " can be lost: put the annotation on the method that begins the transaction";
+  private static final String OVER_QUOTA =
+      "%s. The caller's transaction holds %d keys until its commit: commit in smaller batches, or"
+          + " raise the account's max-held";
 
   private final String name;
-  private final Use use;
-  private final Duration holdLimit;
+  private final boolean mayJoin;
+  private final boolean waitsWithoutLimit;
+  private final HoldLimit.Times holdLimit;
   private final KeyExpression key;
   private final KeyMapper keyMapper;
   private final LockOptions options;
@@ -58,19 +63,20 @@ final class LockedMethod {
   private final Set<String> warnings = ConcurrentHashMap.newKeySet();
 
   LockedMethod(
-      Method method, WithLock settings, ConfigurableBeanFactory beans, Duration holdLimit) {
+      Method method, WithLock settings, ConfigurableBeanFactory beans, HoldLimit.Times holdLimit) {
     name = describe(method, settings);
     this.holdLimit = holdLimit;
     keyMapper = new KeyMapper(name);
     try {
       BeanMethods.check(method);
       LateWork.checkSignature(method);
-      use = HAS_TRANSACTIONS ? Use.of(method, beans) : Use.NONE;
+      mayJoin = HAS_TRANSACTIONS && CallInTransaction.mayJoin(method, beans);
       skipIfBusy = hasAnnotation(method, SkipIfBusy.class);
       skipped = skipIfBusy ? resultOfSkip(method.getReturnType()) : null;
       key = new KeyExpression(resolve(settings.key(), beans), method, beans);
-      LockOptions basic =
-          options(resolve(settings.waitFor(), beans), resolve(settings.lease(), beans));
+      String wait = resolve(settings.waitFor(), beans);
+      waitsWithoutLimit = wait.isEmpty() && !skipIfBusy;
+      LockOptions basic = options(wait, resolve(settings.lease(), beans));
       MaxHold limit = findMergedAnnotation(method, MaxHold.class);
       options =
           limit == null
@@ -147,21 +153,61 @@ final class LockedMethod {
       MethodInvocation call,
       LockedCallable<@Nullable Object, Exception> block)
       throws Exception {
-    List<OpenTransaction> joined = use == Use.NONE ? List.of() : OpenTransaction.active();
+    List<OpenTransaction> joined = mayJoin ? OpenTransaction.active() : List.of();
     if (!joined.isEmpty()) {
       warnOnce(STALE_TRANSACTION);
     } else if (!warnings.contains(STALE_ENTITIES) && isInView()) {
       warnOnce(STALE_ENTITIES);
     }
-    List<OpenTransaction> written = use == Use.WRITES ? joined : List.of();
-    PostponedRelease held = OpenTransaction.find(key);
-    if (held == null && written.isEmpty()) {
+    joined.forEach(transaction -> transaction.checkNotDoomed(name));
+    if (OpenTransaction.innermost() == null) {
       return callLocked(client, key, block);
     }
-    var inTransaction = new CallInTransaction(name, call, written, block);
+    PostponedRelease held = OpenTransaction.find(key);
+    if (held == null && joined.isEmpty()) {
+      return acquireInTransaction(client, key, block);
+    }
+    var inTransaction = new CallInTransaction(name, call, joined, block);
     return held == null
-        ? inTransaction.acquire(client, holdLimit, work -> callLocked(client, key, work))
+        ? inTransaction.acquire(client, holdLimit, work -> acquireInTransaction(client, key, work))
         : inTransaction.reenter(held);
+  }
+
+  private @Nullable Object acquireInTransaction(
+      Stile client, String key, LockedCallable<@Nullable Object, Exception> block)
+      throws Exception {
+    var wait = new KeyWait(client, key);
+    if (waitsWithoutLimit) {
+      OpenTransaction.noteWait(wait);
+    }
+    try {
+      return callLocked(
+          client,
+          key,
+          lock -> {
+            wait.granted();
+            return block.call(lock);
+          });
+    } catch (InterruptedException e) {
+      String deadlock = wait.end();
+      throw deadlock == null ? e : new NotGrantedException(name + ": " + deadlock, false, false);
+    } catch (OverQuotaException e) {
+      throw wait.isGranted() ? e : explain(e);
+    } finally {
+      wait.end();
+    }
+  }
+
+  private static OverQuotaException explain(OverQuotaException error) {
+    int held = OpenTransaction.countLocks();
+    if (held == 0) {
+      return error;
+    }
+    var explained =
+        new OverQuotaException(
+            OVER_QUOTA.formatted(error.getMessage(), held), error.mayHaveHappened());
+    explained.initCause(error);
+    return explained;
   }
 
   private static boolean isInView() {

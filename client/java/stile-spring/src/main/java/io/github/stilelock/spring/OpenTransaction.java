@@ -1,6 +1,7 @@
 package io.github.stilelock.spring;
 
 import io.github.stilelock.LeaseLostException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -25,6 +26,7 @@ final class OpenTransaction implements TransactionSynchronization {
   private static final boolean HAS_TEST_RUNNER =
       ClassUtils.isPresent(TEST_RUNNER, OpenTransaction.class.getClassLoader());
   private static final int MAX_FRAMES = 50;
+  private static final Duration SLOW_RELEASE = Duration.ofMillis(500);
   private static final ThreadLocal<@Nullable OpenTransaction> INNERMOST = new ThreadLocal<>();
 
   private enum Origin {
@@ -46,6 +48,9 @@ final class OpenTransaction implements TransactionSynchronization {
   private boolean isCurrent = true;
   private @Nullable String nameOfLastInner;
   private @Nullable LeaseLostException lossInCommit;
+  private boolean isWatched;
+  private volatile @Nullable KeyWait keyWait;
+  private volatile @Nullable PostponedRelease lastLoss;
 
   /** JTA may end a transaction on another thread. */
   private volatile boolean ended;
@@ -170,7 +175,49 @@ final class OpenTransaction implements TransactionSynchronization {
     lock.transactionBegan();
     PostponedRelease released = locks.put(lock.key(), lock);
     if (released != null) {
-      released.transactionEnded(false);
+      released.transactionEnded(/* committed= */ false, /* mayWait= */ true);
+    }
+    lock.lock().onLost(() -> noteLoss(lock));
+    if (!isWatched) {
+      isWatched = true;
+      HoldLimit.start(this, lock.limit());
+    }
+  }
+
+  /** Returns whether its {@link HoldLimit} has to go on. Otherwise the next lock starts another. */
+  synchronized boolean staysWatched() {
+    isWatched = locks.values().stream().anyMatch(each -> each.lock().isHeld());
+    return isWatched;
+  }
+
+  /** Tells all transactions of this thread, since a suspended one holds its locks too. */
+  static void noteWait(KeyWait wait) {
+    for (OpenTransaction each = innermost(); each != null; each = each.enclosing) {
+      each.keyWait = wait;
+    }
+  }
+
+  static int countLocks() {
+    int count = 0;
+    for (OpenTransaction each = innermost(); each != null; each = each.enclosing) {
+      count += each.locks().size();
+    }
+    return count;
+  }
+
+  @Nullable KeyWait keyWait() {
+    return keyWait;
+  }
+
+  void noteLoss(PostponedRelease lock) {
+    lastLoss = lock;
+  }
+
+  /** Fails a call in a transaction whose commit would fail. */
+  void checkNotDoomed(String method) {
+    PostponedRelease lost = lastLoss;
+    if (lost != null && lockOf(lost.key()) == lost) {
+      throw lost.loss("before the call of " + method);
     }
   }
 
@@ -219,19 +266,28 @@ final class OpenTransaction implements TransactionSynchronization {
 
   @Override
   public void afterCommit() {
-    for (PostponedRelease lock : end()) {
-      LeaseLostException loss = lock.transactionEnded(true);
-      if (lossInCommit == null) {
-        lossInCommit = loss;
-      }
-    }
+    lossInCommit = releaseAll(/* committed= */ true);
   }
 
   @Override
   public void afterCompletion(int status) {
+    releaseAll(/* committed= */ false);
+  }
+
+  /**
+   * Returns the first loss. After one slow release the others go on in the background, so that an
+   * outage delays a commit only once.
+   */
+  private @Nullable LeaseLostException releaseAll(boolean committed) {
+    LeaseLostException first = null;
+    boolean mayWait = true;
     for (PostponedRelease lock : end()) {
-      lock.transactionEnded(false);
+      long began = System.nanoTime();
+      LeaseLostException loss = lock.transactionEnded(committed, mayWait);
+      mayWait &= System.nanoTime() - began < SLOW_RELEASE.toNanos();
+      first = first == null ? loss : first;
     }
+    return first;
   }
 
   private synchronized List<PostponedRelease> end() {

@@ -6,47 +6,48 @@ import io.github.stilelock.StileException;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.internal.driver.Waits;
 import java.lang.System.Logger.Level;
-import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
  * The lock of a {@link WithLock} method that outlasts the method. It is released when its last
- * block and its last transaction have ended.
- *
- * <p>A transaction may wait for a key or a row whose holder waits for this lock, and the database
- * cannot see that deadlock. So the time that the lock is held without a block has a limit.
+ * block and its last transaction have ended, or by the {@link HoldLimit}.
  */
 final class PostponedRelease {
-  static final Duration LIMIT = Duration.ofSeconds(60);
-
   private static final System.Logger LOG = System.getLogger(Stile.class.getPackageName());
 
   private final Stile client;
   private final StileLock lock;
   private final String method;
-  private final Duration limit;
+  private final HoldLimit.Times limit;
 
-  /** The client holds the lock until this is done. */
+  /** The client holds the lock until this is done, and then releases it in the background. */
   private final CompletableFuture<@Nullable Void> released = new CompletableFuture<>();
 
   private int blocks = 1;
   private int transactions;
-  private @Nullable CompletableFuture<@Nullable Void> timer;
   private long deadline;
+  private String circumstance = "";
   private volatile boolean hasExpired;
   private @Nullable LossInterrupter interrupter;
 
   /** The first block still runs. */
-  PostponedRelease(Stile client, StileLock lock, String method, Duration limit) {
+  PostponedRelease(Stile client, StileLock lock, String method, HoldLimit.Times limit) {
     this.client = client;
     this.lock = lock;
     this.method = method;
     this.limit = limit;
+  }
+
+  Stile client() {
+    return client;
+  }
+
+  HoldLimit.Times limit() {
+    return limit;
   }
 
   StileLock lock() {
@@ -79,10 +80,9 @@ final class PostponedRelease {
     if (!hasExpired) {
       return message;
     }
-    return ("%s: the caller's transaction was still open %d s after the method, perhaps in a"
-            + " deadlock. Put @WithLock on the method that begins the transaction, or give the"
-            + " locked method its own transaction with REQUIRES_NEW")
-        .formatted(message, limit.toSeconds());
+    return ("%s: the caller's transaction was still open %d s after the method, %s. Put"
+            + " @WithLock on the method that begins the transaction, or commit in smaller batches")
+        .formatted(message, limit.commit().toSeconds(), circumstance);
   }
 
   void checkNotLost() {
@@ -94,9 +94,8 @@ final class PostponedRelease {
   /** Nothing stops the commit after this check, so it gets at least a lease: SPEC.md 13.28. */
   synchronized void commitBegins() {
     checkNotLost();
-    if (timer != null && deadline - System.nanoTime() < lock.lease().toNanos()) {
-      startTimer(lock.lease());
-    }
+    long now = System.nanoTime();
+    deadline = now + Math.max(deadline - now, lock.lease().toNanos());
   }
 
   synchronized void blockBegins(String nextMethod) {
@@ -104,7 +103,6 @@ final class PostponedRelease {
       throw loss("before the call of " + nextMethod);
     }
     blocks++;
-    stopTimer();
   }
 
   /** Runs a block other than the first. */
@@ -137,7 +135,7 @@ final class PostponedRelease {
 
   private void blockEnded() {
     if (leave(1, 0)) {
-      release("before its work had ended");
+      release("before its work had ended", /* mayWait= */ true);
     }
   }
 
@@ -146,10 +144,10 @@ final class PostponedRelease {
   }
 
   /** Returns the error for a commit that may have overlapped with the next holder, or null. */
-  @Nullable LeaseLostException transactionEnded(boolean committed) {
+  @Nullable LeaseLostException transactionEnded(boolean committed, boolean mayWait) {
     String consequence =
         committed ? "during the commit, and the transaction has committed" : "in its transaction";
-    boolean wasLost = leave(0, 1) ? release(consequence) : isLost();
+    boolean wasLost = leave(0, 1) ? release(consequence, mayWait) : isLost();
     return committed && wasLost ? loss(consequence) : null;
   }
 
@@ -157,21 +155,20 @@ final class PostponedRelease {
   private synchronized boolean leave(int endedBlocks, int endedTransactions) {
     blocks -= endedBlocks;
     transactions -= endedTransactions;
-    if (blocks > 0) {
-      return false;
+    if (endedBlocks > 0) {
+      deadline = System.nanoTime() + limit.commit().toNanos();
     }
-    if (transactions == 0) {
-      stopTimer();
-    } else if (timer == null) {
-      startTimer(limit);
-    }
-    return transactions == 0;
+    return blocks == 0 && transactions == 0;
   }
 
   /** Returns whether the lock was lost. */
-  private boolean release(String consequenceOfLoss) {
+  private boolean release(String consequenceOfLoss, boolean mayWait) {
     try {
-      lock.close();
+      if (mayWait) {
+        lock.close();
+      } else if (lock.isLost()) {
+        return true;
+      }
       return hasExpired;
     } catch (LeaseLostException e) {
       if (!hasExpired) {
@@ -186,30 +183,20 @@ final class PostponedRelease {
     }
   }
 
-  private void startTimer(Duration delay) {
-    stopTimer();
-    var started = new CompletableFuture<@Nullable Void>();
-    timer = started;
-    deadline = System.nanoTime() + delay.toNanos();
-    started.thenRun(() -> inBackground(() -> expire(started)));
-    started.completeOnTimeout(null, delay.toNanos(), TimeUnit.NANOSECONDS);
-  }
-
-  private void stopTimer() {
-    if (timer != null) {
-      timer.cancel(false);
-      timer = null;
-    }
+  synchronized boolean isOverdue() {
+    return blocks == 0 && transactions > 0 && System.nanoTime() - deadline >= 0;
   }
 
   /** No work runs and no commit can begin, so the key may pass on without waiting for the lease. */
-  private void expire(Future<?> due) {
+  void expireIfOverdue(String circumstance, Runnable beforeRelease) {
     synchronized (this) {
-      if (timer != due || !lock.isHeld()) {
+      if (!isOverdue() || !lock.isHeld()) {
         return;
       }
+      this.circumstance = circumstance;
       hasExpired = true;
     }
+    beforeRelease.run();
     String message = lossMessage("before the commit");
     try {
       client.release(lock.key(), lock.token()); // This counts as a loss, which close does not.

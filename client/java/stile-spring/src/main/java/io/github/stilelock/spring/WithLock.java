@@ -24,12 +24,16 @@ import java.lang.annotation.Target;
  * rollback.
  *
  * <p>If the <em>caller</em> has a transaction open, the lock is held until that transaction has
- * ended, and a loss makes its commit fail. The lock counts as lost if the transaction is still open
- * 60 seconds after the method, because the database cannot see a deadlock that involves a key. The
- * lock ends with the method if the caller's transaction is read-only or belongs to Spring's test
- * runner, or if the method's {@code @Transactional} has {@code readOnly}, {@code REQUIRES_NEW},
- * {@code NOT_SUPPORTED} or begins a transaction in another database. The caller may have read its
- * data before the lock, so the first call that joins a transaction logs a warning.
+ * ended, and a loss makes its next locked call and its commit fail. The database cannot see a
+ * deadlock that involves a key. So from 60 seconds after the method, the lock is lost if another
+ * caller waits for it, or if the thread has not run for that long. And a method without {@code
+ * waitFor} throws {@link NotGrantedException} after 5 seconds if its transaction holds a key that
+ * sorts later, for which another caller waits.
+ *
+ * <p>The lock ends with the method if the caller's transaction is read-only or belongs to Spring's
+ * test runner, or if the method's {@code @Transactional} suspends that transaction or begins one in
+ * another database. The caller may have read its data before the lock, so the first call that joins
+ * a transaction logs a warning.
  *
  * <p>A JPA persistence context that is open before the call returns entities as they were before
  * the lock. So the application fails to start if Boot has turned {@code spring.jpa.open-in-view} on

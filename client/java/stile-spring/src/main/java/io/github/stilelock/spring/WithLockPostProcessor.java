@@ -6,7 +6,6 @@ import io.github.stilelock.Stile;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -40,18 +39,18 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     implements SmartInitializingSingleton {
   private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
   private final Map<Class<?>, List<Method>> checked = new ConcurrentHashMap<>();
-  private final Duration holdLimit;
+  private final HoldLimit.Times holdLimit;
   private ConfigurableListableBeanFactory beans;
   private SingletonSupplier<Stile> client;
   private ClientCloser closer;
 
   /** Creates the post-processor. */
   public WithLockPostProcessor() {
-    this(PostponedRelease.LIMIT);
+    this(HoldLimit.Times.DEFAULT);
   }
 
   /** Lets a test shorten the time that a lock is held for a transaction. */
-  WithLockPostProcessor(Duration holdLimit) {
+  WithLockPostProcessor(HoldLimit.Times holdLimit) {
     this.holdLimit = holdLimit;
     // The advice goes before that of a transaction, whatever its order. @Async and @Scheduled are
     // processed later, and so call the advice.
@@ -70,6 +69,9 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     beans = (ConfigurableListableBeanFactory) factory;
     client = SingletonSupplier.of(() -> beans.getBean(Stile.class));
     closer = ClientCloser.addTo((AbstractBeanFactory) factory);
+    if (LockedMethod.HAS_TRANSACTIONS) {
+      DirectBlocks.watch();
+    }
   }
 
   /** Reaches the lazy beans and the transaction managers that this post-processor has not seen. */

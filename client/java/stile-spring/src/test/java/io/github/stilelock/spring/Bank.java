@@ -73,6 +73,11 @@ class Bank {
       return work.get();
     }
 
+    @WithLock(key = "#key", waitFor = "1s")
+    Object callWithinASecond(String key) {
+      return key;
+    }
+
     @WithLock(key = "'account'")
     @SkipIfBusy
     Long tokenIfFree() {

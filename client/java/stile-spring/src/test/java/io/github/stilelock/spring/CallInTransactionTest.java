@@ -2,6 +2,7 @@ package io.github.stilelock.spring;
 
 import static io.github.stilelock.spring.Bank.KEY;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatNoException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_NESTED;
@@ -9,7 +10,9 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
+import io.github.stilelock.Every;
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.StileTest;
@@ -135,11 +138,56 @@ class CallInTransactionTest {
     });
   }
 
+  private void runLocked(String key, LockOptions options) {
+    assertThatNoException().isThrownBy(() -> client.runLocked(key, options, lock -> {}));
+  }
+
+  @Test
+  void directBlockInAWritingTransactionWarnsOnceForEachPlace() {
+    var readOnly = new TransactionTemplate(transactions);
+    readOnly.setReadOnly(true);
+    LockOptions exclusive = LockOptions.defaults();
+    try (var warnings = new Warnings(CallInTransactionTest.class.getPackageName())) {
+      runLocked("outside", exclusive);
+      readOnly.executeWithoutResult(status -> runLocked("read-only", exclusive));
+      inTransaction(() -> {
+        accounts.deposit();
+        runLocked("shared", exclusive.withShare(2));
+        in(transactions, PROPAGATION_NOT_SUPPORTED, () -> runLocked("suspended", exclusive));
+        runLocked("first", exclusive);
+        runLocked("second", exclusive);
+        assertThatNoException()
+            .isThrownBy(() -> client.runOnce("job", Every.of(Duration.ofSeconds(1)), lock -> {}));
+      });
+      assertThat(warnings.lines)
+          .hasSize(2)
+          .allMatch(it -> it.contains("CallInTransactionTest.java:"));
+      assertThat(warnings.lines.getFirst()).contains("\"first\"", "@WithLock");
+      assertThat(warnings.lines.getLast()).contains("\"job\"", "stays recorded");
+    }
+  }
+
+  @Test
+  @Transactional
+  void directBlockInTheTransactionOfATestDoesNotWarn() throws InterruptedException {
+    try (var warnings = new Warnings(CallInTransactionTest.class.getPackageName())) {
+      client.runLocked(KEY, lock -> {});
+      assertThat(warnings.lines).isEmpty();
+    }
+  }
+
+  @Test
+  void readOnlyOfAMethodThatJoinsIsIgnoredAsInSpring() {
+    inTransaction(() -> {
+      accounts.read();
+      assertThat(isHeld()).isTrue();
+    });
+  }
+
   @Test
   void methodThatWritesNothingInTheTransactionReleasesAtItsEnd() {
     List<Runnable> calls =
         List.of(
-            accounts::read,
             accounts::inOwnTransaction,
             accounts::outsideTransaction,
             accounts::archive,

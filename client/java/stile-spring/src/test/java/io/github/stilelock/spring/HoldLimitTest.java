@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.StileTest;
 import io.github.stilelock.testing.TestServer;
@@ -17,9 +19,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.annotation.Autowired;
@@ -29,25 +34,39 @@ import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** A lock is held for a transaction only for a limited time after its method. */
+/** A transaction fails only if it keeps a rival waiting, or is idle. */
 @StileTest
 @SpringBootTest(
     classes = {Bank.class, StileAutoConfiguration.class, HoldLimitTest.ShortLimit.class},
     properties = "stile.retry-for=60s")
 class HoldLimitTest {
   private static final Duration LIMIT = Duration.ofMillis(500);
+  private static final Duration DEADLOCK = Duration.ofMillis(100);
   private static final Duration BEYOND_LIMIT = LIMIT.plusMillis(200);
 
   static class ShortLimit {
     @Bean
     static WithLockPostProcessor withLock() {
-      return new WithLockPostProcessor(LIMIT);
+      return new WithLockPostProcessor(new HoldLimit.Times(LIMIT, DEADLOCK, Duration.ofMillis(20)));
     }
   }
 
   @Autowired Bank.Accounts accounts;
   @Autowired PlatformTransactionManager transactions;
   @Autowired TestServer server;
+  @Autowired Stile client;
+
+  private CompletableFuture<?> rival = CompletableFuture.completedFuture(null);
+
+  @BeforeEach
+  void reset() {
+    accounts.reset();
+  }
+
+  @AfterEach
+  void awaitRival() {
+    rival.join();
+  }
 
   private static void in(PlatformTransactionManager manager, Runnable work) {
     new TransactionTemplate(manager).executeWithoutResult(status -> work.run());
@@ -58,7 +77,13 @@ class HoldLimitTest {
   }
 
   private boolean staysHeld() {
-    await().during(BEYOND_LIMIT).until(() -> server.isHeld(KEY));
+    await().pollInSameThread().during(BEYOND_LIMIT).until(() -> server.isHeld(KEY));
+    return true;
+  }
+
+  private boolean keepsRivalWaiting() {
+    rival = CompletableFuture.runAsync(this::lock, Thread::startVirtualThread);
+    await().during(BEYOND_LIMIT).until(() -> !rival.isDone());
     return true;
   }
 
@@ -70,11 +95,13 @@ class HoldLimitTest {
           StileLock lock = lock();
           CompletableFuture.runAsync(this::lock).join();
           assertThat(lock.isLost()).isTrue();
+          assertThatThrownBy(() -> accounts.call("next", () -> null))
+              .isInstanceOf(LeaseLostException.class);
         };
     assertThatThrownBy(() -> in(transactions, waitForRival))
         .isInstanceOf(LeaseLostException.class)
         .hasMessageContainingAll(
-            "\"account\"", "rolled back", "method that begins the transaction", "REQUIRES_NEW");
+            "\"account\"", "rolled back", "method that begins the transaction", "smaller batches");
     assertThat(accounts.balance()).isZero();
   }
 
@@ -84,8 +111,80 @@ class HoldLimitTest {
         transactions,
         () -> {
           lock();
-          accounts.call(KEY, this::staysHeld);
+          accounts.call(KEY, this::keepsRivalWaiting);
         });
+  }
+
+  @Test
+  void longTransactionWithoutARivalCommits() {
+    in(
+        transactions,
+        () -> {
+          accounts.deposit();
+          staysHeld();
+        });
+    assertThat(accounts.balance()).isOne();
+  }
+
+  @Test
+  void idleTransactionLosesItsLock() {
+    Runnable hang =
+        () -> {
+          var lost = new CompletableFuture<Boolean>();
+          lock().onLost(() -> lost.complete(true));
+          lost.orTimeout(1, TimeUnit.MINUTES).join();
+        };
+    assertThatThrownBy(() -> in(transactions, hang))
+        .isInstanceOf(LeaseLostException.class)
+        .hasMessageContaining("had not run");
+  }
+
+  /** The rival holds "a", and waits for "b" as soon as that is held. */
+  private void startRivalInKeyOrder() throws InterruptedException {
+    StileLock first = client.acquire("a");
+    rival =
+        CompletableFuture.runAsync(
+            () -> {
+              try (first) {
+                await().until(() -> server.isHeld("b"));
+                accounts.call("b", () -> null);
+              }
+            },
+            Thread::startVirtualThread);
+  }
+
+  /** The outer call keeps the limit of the commit out of the test. */
+  private void holdingB(Supplier<?> work) {
+    in(
+        transactions,
+        () -> {
+          accounts.call("b", () -> null);
+          accounts.call("b", work);
+        });
+  }
+
+  @Test
+  void waitOutOfKeyOrderEndsADeadlock() throws InterruptedException {
+    startRivalInKeyOrder();
+    assertThatThrownBy(() -> holdingB(() -> accounts.call("a", () -> null)))
+        .isInstanceOf(NotGrantedException.class)
+        .hasMessageContainingAll("deadlock", "\"a\"", "\"b\"");
+    assertThat(Thread.interrupted()).isFalse();
+  }
+
+  @Test
+  void waitOfTheMethodIsKept() throws InterruptedException {
+    startRivalInKeyOrder();
+    assertThatThrownBy(() -> holdingB(() -> accounts.callWithinASecond("a")))
+        .isInstanceOf(NotGrantedException.class)
+        .hasMessageNotContaining("deadlock");
+  }
+
+  @Test
+  void waitWithoutARivalHasNoLimit() throws InterruptedException {
+    client.acquire("a").releaseAfter(BEYOND_LIMIT);
+    holdingB(() -> accounts.call("a", () -> null));
+    assertThat(server.isHeld("a")).isFalse();
   }
 
   @Test
@@ -100,7 +199,8 @@ class HoldLimitTest {
   @Test
   void commitThatHasBegunKeepsTheLock() {
     var calls = new CopyOnWriteArrayList<String>();
-    in(jpa(calls, Map.of("commit", this::staysHeld)), this::lock);
+    in(jpa(calls, Map.of("commit", this::keepsRivalWaiting)), this::lock);
+    rival.join();
     assertThat(calls).contains("commit");
     assertThat(server.isHeld(KEY)).isFalse();
   }

@@ -14,6 +14,7 @@
  *       more
  *   <li>{@code Listener}: one action for a loss
  *   <li>{@code Overrun}: the warning of work that goes on after its loss (13.32)
+ *   <li>{@code Blocks}: lets the Spring starter warn of a block in a transaction
  *   <li>{@code RealTime}: the wall clock and the sleeps of a job that runs once per period (13.23)
  *   <li>{@code Sockets}: the sockets behind the machine's connections
  *   <li>{@code Dialer}: the secret, DNS, TCP and TLS before a hello (13.2)
