@@ -15,6 +15,7 @@ import warnings
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
+from unittest import mock
 
 import pytest
 from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
@@ -226,6 +227,10 @@ class WithCommits(WithBank):
                 connection.cursor().execute(sql)
             assert is_held()
 
+    def test_a_write_in_another_context_of_the_thread(self) -> None:
+        with transaction.atomic():
+            assert block(lambda: contextvars.Context().run(write)).held
+
     def test_each_of_many_nested_blocks_counts(self) -> None:
         keys = [f"k{number}" for number in range(40)]
         with transaction.atomic():
@@ -291,25 +296,36 @@ class InTasks(WithBank):
             assert rival.try_lock("a") is None
 
     def test_the_tasks_of_one_transaction_take_turns(self) -> None:
-        inside: list[int] = []
+        steps: list[int] = []
 
-        async def alone(block: Any) -> None:
+        async def alone(number: int, block: Any) -> None:
             async with block:
-                inside.append(1)
+                steps.append(number)
                 await sync_to_async(write)()
                 await asyncio.sleep(0.01)
-                assert inside == [1]
-                inside.clear()
+                steps.append(number)
 
         async def crowd() -> None:
             blocks = [tasks.lock("a") for _ in range(4)] + [tasks.lock_all(["a", key]) for key in "bbc"]
-            await asyncio.wait_for(asyncio.gather(*map(alone, blocks)), 30)
+            await asyncio.wait_for(asyncio.gather(*map(alone, range(7), blocks, strict=True)), 30)
 
         with transaction.atomic():
             async_to_sync(crowd)()
             assert all(map(is_held, "abc"))
         assert balance() == 7
+        assert steps[::2] == steps[1::2]
+        assert [number for number in steps[::2] if number < 4] == [0, 1, 2, 3]
         assert all(map(is_soon_free, "abc"))
+
+    def test_a_client_for_each_call(self) -> None:
+        async def call() -> None:
+            async with stile.AsyncClient(address, retry_for=60) as own, own.lock("a", wait=0):
+                await sync_to_async(write)()
+
+        with transaction.atomic():
+            async_to_sync(call)()
+            async_to_sync(call)()
+        assert balance() == 2
 
     def test_a_task_that_begins_and_ends_the_transaction(self) -> None:
         async def request() -> None:
@@ -376,6 +392,17 @@ class OncePerPeriod(WithBank):
             assert not is_held()
             assert self.run_once() == "ran"
         assert (self.run_once(), balance()) == ("skipped", 1)
+
+    def test_a_commit_that_postgresql_takes_for_a_rollback_leaves_no_record(self) -> None:
+        real = connection.connection
+        aborted = mock.Mock(info=mock.Mock(transaction_status=3), commit=real.rollback)
+        try:
+            with transaction.atomic():
+                self.run_once()
+                connection.connection = aborted
+        finally:
+            connection.connection = real
+        assert (self.run_once(), balance()) == ("ran", 1)
 
     def test_a_job_that_wrote_nothing_there_keeps_its_record(self) -> None:
         with contextlib.suppress(LookupError), transaction.atomic():

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import warnings
+import weakref
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -29,6 +31,14 @@ class Account(Base):
     id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
     balance: orm.Mapped[int] = orm.mapped_column(default=0)
     receipts: orm.Mapped[list[Receipt]] = orm.relationship(back_populates="account")
+    notes: orm.Mapped[list[Note]] = orm.relationship(cascade="all, delete-orphan")
+    archive: orm.WriteOnlyMapped[Note] = orm.relationship(overlaps="notes", passive_deletes=True)
+
+
+class Note(Base):
+    __tablename__ = "note"
+    id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+    account_id: orm.Mapped[int] = orm.mapped_column(sqlalchemy.ForeignKey("account.id"))
 
 
 class Receipt(Base):
@@ -43,7 +53,7 @@ def engine(tmp_path: Path) -> Iterator[sqlalchemy.Engine]:
     engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/db")
     Base.metadata.create_all(engine)
     with orm.Session(engine) as session, session.begin():
-        session.add_all([Account(id=7), Receipt(id=1)])
+        session.add_all([Account(id=7, notes=[Note(id=1)]), Receipt(id=1)])
     yield engine
     engine.dispose()
 
@@ -101,6 +111,12 @@ def new_row(session: orm.Session) -> None:
     account.balance = 5
     existing = session.get_one(Account, 7)
     existing.receipts.append(Receipt(id=2))
+    existing.archive.add(Note(id=2))
+
+
+def orphan(session: orm.Session) -> None:
+    account = session.get_one(Account, 7)
+    account.notes.pop()
 
 
 def reference(session: orm.Session) -> None:
@@ -115,6 +131,8 @@ LOSES: dict[str, Work] = {
     "flush": flushed,
     "savepoint": in_savepoint,
     "reference": reference,
+    "orphan": orphan,
+    "connection": lambda session: session.connection().exec_driver_sql("DELETE FROM note"),
     "delete": lambda session: session.delete(session.get(Account, 7)),
     "update": lambda session: session.execute(sqlalchemy.update(Account).values(balance=1)),
     "returning": lambda session: session.scalar(sqlalchemy.update(Account).values(balance=1).returning(Account)),
@@ -167,11 +185,32 @@ def test_programs_that_lose_nothing(
     with locks.lock("a"):
         add(session)
     session.commit()
+    detached = locks.acquire("b")
+    add(session)
+    detached.detach()
+    session.commit()
     with orm.Session(engine.execution_options(isolation_level="AUTOCOMMIT")) as each_statement:
         with locks.lock("a"):
             flushed(each_statement)
         each_statement.commit()
     assert caught == []
+
+
+def test_a_listener_may_make_the_first_change(locks: stile.Client, session: orm.Session, caught: list[Any]) -> None:
+    sqlalchemy.event.listen(session, "before_commit", add)
+    with locks.lock("a"):
+        session.commit()
+    assert (session.get_one(Account, 7).balance, caught) == (1, [])
+
+
+def test_a_lock_keeps_no_session_alive(locks: stile.Client, engine: sqlalchemy.Engine, caught: list[Any]) -> None:
+    with locks.lock("a"):
+        session = orm.Session(engine)
+        add(session)
+        dropped = weakref.ref(session)
+        del session
+        gc.collect()
+        assert dropped() is None
 
 
 def test_each_place_warns_once(locks: stile.Client, session: orm.Session, caught: list[Any]) -> None:
@@ -232,10 +271,11 @@ def test_scopes_that_close_out_of_order_are_forgotten(locks: stile.Client) -> No
     for number in range(3, 200):
         window.append(locks.acquire(f"k{number}"))
         window.pop(0).release()
-    length, link = 0, scope.innermost_scope()
-    while link:
-        length, link = length + 1, link._outer
-    assert 3 <= length < 30
+    for link in (scope.of_context.get(), scope.of_thread.head):
+        length = 0
+        while link:
+            length, link = length + 1, link.outer
+        assert 3 <= length < 30
     for lock in window:
         lock.release()
 

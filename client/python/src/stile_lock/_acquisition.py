@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import math
 import sys
+import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any
 
@@ -30,6 +32,10 @@ def may_be_in_transaction() -> bool:
     return "django.db" in sys.modules or has_noted()
 
 
+def _in_use(key: bytes) -> str:
+    return f"{wire.show(key)} is in use by a block or a future of this thread's own transaction"
+
+
 class Acquisition:
     def __init__(self, driver: Driver, keys: Collection[bytes], share: int, wait_ms: int, is_async: bool) -> None:
         """The numbers are as on the wire. Raises LeaseLost if the caller's transaction can no longer commit."""
@@ -48,12 +54,13 @@ class Acquisition:
         return [transaction for transaction in self._home.transactions if not transaction.is_over]
 
     def _candidates(self, key: bytes) -> Iterator[BaseHold | None]:
-        """A task's block may have had another client, for which a call that queues would wait until its own commit."""
+        """A task's block may have had another client, whose lock only a try takes for a rival's, while it is open."""
         yield noted_lock(self._driver, key)
         for transaction in self._transactions():
             yield transaction.locks.get((self._driver, key))
-            if self._wait_ms != wire.NO_QUEUE:
-                yield transaction.locks.get((self._driver.cluster, key))
+            other = transaction.locks.get((self._driver.cluster, key))
+            if other and (self._wait_ms != wire.NO_QUEUE or other._client._closed):
+                yield other
 
     def _outer(self, key: bytes) -> BaseHold | None:
         locks = filter(None, self._candidates(key))
@@ -65,22 +72,50 @@ class Acquisition:
             )
         return outer
 
-    def outers(self) -> dict[bytes, BaseHold]:
-        """Returns the locks with which the caller's open transaction holds these keys."""
+    def _outers(self) -> dict[bytes, BaseHold]:
         return {key: outer for key in self._keys if (outer := self._outer(key))}
 
-    def pauses(self) -> Iterator[float]:
+    def outers(self) -> dict[bytes, BaseHold]:
+        """Returns the locks with which the caller's open transaction holds these keys, once nothing else uses them."""
+        if not self._outers():
+            return {}
+        for pause in self._pauses():
+            time.sleep(pause)
+        return self._outers()
+
+    async def outers_in_turn(self) -> dict[bytes, BaseHold]:
+        """Is outers for a task. The tasks of one transaction get a key in the order of their calls."""
+        key = min(self._outers(), default=None)
+        if key is None:
+            return {}
+        turn = self._home.turns.setdefault((asyncio.get_running_loop(), key), asyncio.Lock())
+        limit = asyncio.timeout(self._wait_ms / 1000 if self._wait_ms else None)
+        has_turn = False
+        try:
+            async with limit:
+                has_turn = await turn.acquire()
+            for pause in self._pauses():
+                await asyncio.sleep(pause)
+            return self._outers()
+        except TimeoutError:
+            if not limit.expired():
+                raise  # that of a signal handler
+            raise NotGranted(_in_use(key)) from None
+        finally:
+            if has_turn:
+                turn.release()
+
+    def _pauses(self) -> Iterator[float]:
         """Yields times to sleep while such a lock is in use. The server would not pass it on before the commit."""
         within = self._wait_ms / 1000 if self._wait_ms else math.inf
         has_warned = False
-        while key := next((key for key, outer in self.outers().items() if outer._is_in_use(key)), None):
-            text = f"{wire.show(key)} is in use by a block or a future of this thread's own transaction"
+        while key := next((key for key, outer in self._outers().items() if outer._is_in_use(key)), None):
             waited = monotonic() - self.since
             if waited >= within:
-                raise NotGranted(text)
+                raise NotGranted(_in_use(key))
             if waited >= LONG_WAIT and not has_warned:
                 has_warned = True
-                self._driver.log.tell(logging.WARNING, "still waiting: %s", text)
+                self._driver.log.tell(logging.WARNING, "still waiting: %s", _in_use(key))
             yield LOOK_AGAIN
 
     def unrecorded_job(self, key: bytes) -> tuple[int, bytes] | None:
@@ -95,7 +130,8 @@ class Acquisition:
         self.retry_if_held()
 
     def retry_if_held(self) -> None:
-        if any(self._is_held(key) for key in self._keys):
+        if self.is_waiting and any(self._is_held(key) for key in self._keys):
+            self._home.acquisitions.discard(self)
             self.fail(HeldByOwnTransaction, "the caller's transaction holds the key")
 
     def _is_held(self, key: bytes) -> bool:

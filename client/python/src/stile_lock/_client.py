@@ -8,7 +8,6 @@ import contextlib
 import functools
 import logging
 import threading
-import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
@@ -94,12 +93,6 @@ def run(work: Callable[[Lock], object], lock: Lock) -> object:
         raise Unfinished(f"{work!r} returned a task of asyncio, for which Client can't wait: use AsyncClient")
     check_result(work, result, awaited=False)
     return result
-
-
-def outers_of(acquisition: Acquisition) -> dict[bytes, BaseHold]:
-    for pause in acquisition.pauses():
-        time.sleep(pause)
-    return acquisition.outers()
 
 
 class Loss(Overrun):
@@ -487,7 +480,7 @@ class Client(BaseClient):
         acquisition = None
         if may_be_in_transaction() and not leads:
             acquisition = Acquisition(driver, (data,), share, wait_ms, is_async=False)
-            if outers := outers_of(acquisition):
+            if outers := acquisition.outers():
                 return Lock._reenter({data: key}, outers, loss)
         hook = self._hook
         began = monotonic() if hook else 0.0
@@ -617,7 +610,7 @@ class Client(BaseClient):
         permits, data, limit = to_share(share, shared), to_value(value), self._limit(max_hold)
         driver = self._drive()
         acquisition = Acquisition(driver, named, permits, wait_ms, is_async=False)
-        outers = outers_of(acquisition)
+        outers = acquisition.outers()
         missing = {key: name for key, name in named.items() if key not in outers}
         if not missing:
             return LockSet._reenter(named, outers, Loss())

@@ -68,7 +68,7 @@ class BaseHold(Guarded):
     def _open_scope(self) -> None:
         if "django.db" in sys.modules:
             watch_django()
-        if hasattr(sys.modules.get("sqlalchemy.orm"), "Session"):  # another thread may be importing it
+        if hasattr(sys.modules.get("sqlalchemy.orm"), "SessionTransaction"):  # another thread may be importing it
             watch_sqlalchemy()
         previous, self._scope = self._scope, Scope(self)
         if previous:
@@ -155,9 +155,8 @@ class BaseHold(Guarded):
             transaction.lives_at(home)
             for lock in self._outers or (self,):
                 lock._outlast_writes(transaction)
-        for acquisition in list(home.acquisitions):
-            if acquisition.is_waiting:
-                acquisition.retry_if_held()
+        for acquisition in sorted(home.acquisitions, key=lambda each: each.since):
+            acquisition.retry_if_held()
 
     def _outlast_writes(self, uncommitted: Uncommitted) -> None:
         """Postpones the release until the end of a transaction in which a block of this lock has written."""
@@ -432,10 +431,11 @@ class BaseHold(Guarded):
     def _release_later(self) -> None:
         """Releases the lock in the background, unless its release has begun. A failure is logged."""
         self._end_work()
-        if self._released or (self._spans and self._postpone()):
+        if not self._released and self._spans and self._postpone():
             return
         if self._outers:
-            self._leave_outers()
+            self._leave_outers()  # perhaps again, because an interrupt may have cut that short
+        if self._released:
             return
         attempt = Releasing(self._grants, False)
         try:
@@ -525,6 +525,8 @@ class BaseLock(BaseHold):
         if self._outers:
             raise RuntimeError(f"{self._name} can't be detached: a transaction holds its key until the commit")
         self._driver.untie(self._grant.key, self.token)
+        if self._scope:
+            self._scope.owned_by(())  # the key stays held
         waits = self._grant.claim is not None and not self._driver.needs_this_thread()
         waiter = Waiter() if waits else None
         try:

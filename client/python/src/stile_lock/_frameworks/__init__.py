@@ -6,11 +6,11 @@
 - registration.py: the check for a decorator that stands above a framework's own
 - span.py: work that postpones the release of its lock
 - transaction.py: the transactions of Django and SQLAlchemy
-- scope.py: the code that runs under an exclusive lock
+- scope.py, chain.py: the code that runs under an exclusive lock
 - statements.py: what a string of SQL does
 - writes.py: whether a scope has written in a transaction of Django
 - uncommitted.py: such a transaction, and what waits for its commit
 - home.py: the thread whose transactions of Django a caller shares
-- sessions.py: the warning for a session of SQLAlchemy that commits after the release
+- sessions.py, change.py: the warning for a session of SQLAlchemy that commits after the release
 - reentry.py: a transaction that acquires its key again
 """

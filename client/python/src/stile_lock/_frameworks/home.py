@@ -16,6 +16,7 @@ class Home:
     def __init__(self) -> None:
         self.transactions: weakref.WeakSet[Any] = weakref.WeakSet()  # those for whose commit locks wait
         self.acquisitions: weakref.WeakSet[Any] = weakref.WeakSet()  # those that may be waiting for a server
+        self.turns: weakref.WeakValueDictionary[tuple[object, bytes], asyncio.Lock] = weakref.WeakValueDictionary()
 
 
 _homes: weakref.WeakKeyDictionary[object, Home] = weakref.WeakKeyDictionary()

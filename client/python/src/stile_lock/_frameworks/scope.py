@@ -1,6 +1,7 @@
 """The code that runs under an exclusive lock, so that its work in a database counts for that lock.
 
-A scope is a context variable. So it reaches the threads of sync_to_async and FastAPI, and tells tasks apart.
+A scope is in a context variable, so it reaches the threads of sync_to_async and FastAPI, and tells tasks apart.
+That of a blocking client also belongs to its thread, which has the same connections of Django in every context.
 """
 
 from __future__ import annotations
@@ -8,41 +9,42 @@ from __future__ import annotations
 import contextvars
 import inspect
 import sys
+import threading
 import warnings
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from .._driver.runtime import monotonic
 from .._errors import LateCommitWarning
+from .chain import Link
 
 _PASSED_OVER = (__name__.partition(".")[0] + ".", "contextlib")
-_TIDY_AFTER = 16
 
-_innermost: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("stile_lock.scope", default=None)
+
+class _OfThread(threading.local):
+    head: Link[Scope] | None = None
+
+
+of_context: contextvars.ContextVar[Link[Scope] | None] = contextvars.ContextVar("stile_lock.scopes", default=None)
+of_thread = _OfThread()
 _warned: set[tuple[str, int]] = set()
 
 
 class Scope:
     is_job = False
+    changes: weakref.WeakValueDictionary[int, Any] | None = None  # by the id of a transaction of SQLAlchemy
 
     def __init__(self, lock: Any) -> None:
         self.name: str = lock._name
         self.began = monotonic()
         self.place = _place_of_caller()
         self.transactions: dict[Any, None] = {}  # those of Django in which it has written
-        self.changes: dict[Any, Any] = {}  # for each transaction of SQLAlchemy
         self._lock: weakref.ref[Any] | None = weakref.ref(lock)
         self.owned_by(lock._outers or (lock,))
-        self._outer = outer = innermost_scope()
-        self._until_tidy: int = _TIDY_AFTER if outer is None else outer._make_room()
-        _innermost.set(self)
-
-    def _make_room(self) -> int:
-        """Walks the chain now and then, which unlinks the scopes that have closed in its middle."""
-        if self._until_tidy == 0:
-            self._until_tidy = _TIDY_AFTER + sum(1 for _ in open_scopes())
-        return self._until_tidy - 1
+        of_context.set(Link(self, of_context.get()))
+        if not lock._is_async:
+            of_thread.head = Link(self, of_thread.head)
 
     def owned_by(self, locks: Iterable[Any]) -> None:
         """Names the locks whose release frees the keys."""
@@ -59,7 +61,8 @@ class Scope:
 
     @property
     def is_innermost(self) -> bool:
-        return _innermost.get() is self
+        head = of_context.get()
+        return head is not None and head.scope is self
 
     @property
     def is_released(self) -> bool:
@@ -68,8 +71,8 @@ class Scope:
     def close(self) -> None:
         self._lock = None
         self.transactions = {}
-        changes, self.changes = self.changes, {}
-        for change in list(changes.values()):
+        changes, self.changes = self.changes, None
+        for change in list(changes.values()) if changes else ():
             change.compare()
 
     @property
@@ -95,22 +98,3 @@ def _place_of_caller() -> tuple[str, int]:
     while frame.f_back and frame.f_globals.get("__name__", "").startswith(_PASSED_OVER):
         frame = frame.f_back
     return frame.f_code.co_filename, frame.f_lineno
-
-
-def innermost_scope() -> Scope | None:
-    scope = _innermost.get()
-    while scope and not scope.is_open:
-        scope = scope._outer
-    return scope
-
-
-def open_scopes() -> Iterator[Scope]:
-    """Yields those of the caller, the innermost first."""
-    scope, inner = _innermost.get(), None
-    while scope:
-        if scope.is_open:
-            yield scope
-            inner = scope
-        elif inner:
-            inner._outer = scope._outer
-        scope = scope._outer

@@ -59,7 +59,7 @@ def is_write(sql: object) -> bool:
 
 def changes_rows(sql: str) -> bool:
     """Whether it updates or deletes existing rows."""
-    return _CHANGE.search(_words(sql)) is not None
+    return bool(_CHANGE.search(sql.upper()) and _CHANGE.search(_words(sql)))  # the first is much quicker
 
 
 def control(sql: object) -> tuple[str | None, str]:

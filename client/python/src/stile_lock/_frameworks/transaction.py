@@ -16,6 +16,7 @@ from .span import Span
 _HOLDERS = "_stile_lock_holders"  # the attribute of a connection or session that lists its postponed releases
 _SHADOWED = "_stile_lock_shadowed"  # the one that has the methods which others had set on the connection
 _SLOW_RELEASE = 0.5
+_IN_ERROR = 3  # PQTRANS_INERROR of libpq
 
 
 def transaction_of(database: Any) -> Transaction:
@@ -163,14 +164,18 @@ class _Intercepted(Transaction):
                 getattr(self.database, self.rollback)()  # neither library does that after such an error of a commit
                 raise
         over, committed = self.ends_by_failing, False
+        may_commit = (name == self.commit or name in self.may_commit) and not self._is_aborted()
         try:
             result = method(*args, **kwargs)
             over = name not in self.may_end
-            committed = name == self.commit or name in self.may_commit
+            committed = may_commit
             return result
         finally:
             if over or not self.is_open():
                 self.stop(committed)
+
+    def _is_aborted(self) -> bool:
+        return False
 
     def stop(self, committed: bool) -> None:
         attributes = vars(self.database)
@@ -203,6 +208,11 @@ class Django(_Intercepted):
         if connection.atomic_blocks:  # those of a TestCase last for the whole test, and never commit
             return not all(block._from_testcase for block in connection.atomic_blocks)
         return not connection.autocommit
+
+    def _is_aborted(self) -> bool:
+        """After a failed statement, PostgreSQL takes a commit for a rollback, and psycopg raises no error."""
+        info = getattr(self.database.connection, "info", None)
+        return getattr(info, "transaction_status", None) == _IN_ERROR
 
 
 class _Connection(_Intercepted):

@@ -13,8 +13,9 @@ from collections.abc import Callable
 from typing import Any
 
 from .._driver.runtime import monotonic
+from .chain import Link, first_open, links_from
 from .home import home_of_caller
-from .scope import Scope, innermost_scope, open_scopes
+from .scope import Scope, of_context, of_thread
 from .statements import is_write
 from .uncommitted import Uncommitted, begin_uncommitted, uncommitted_of
 
@@ -70,12 +71,14 @@ def _note(connection: Any, sql: object) -> Uncommitted | None:
     transaction = uncommitted_of(connection)
     if transaction:
         transaction.activity.active_at = monotonic()
-    innermost = innermost_scope()
-    if innermost is None or transaction in innermost.transactions or not is_write(sql):
+    heads = filter(None, map(first_open, (of_context.get(), of_thread.head)))
+    untold = [head for head in heads if transaction is None or head.told is not transaction.activity]
+    if not (untold and is_write(sql)):
         return transaction
     transaction = transaction or begin_uncommitted(connection, _began(connection))
     if transaction:
-        _tell_scopes(transaction)
+        for head in untold:
+            _tell_scopes(head, transaction)
     return transaction
 
 
@@ -85,11 +88,12 @@ def _began(connection: Any) -> float:
     return float(vars(connection).get(_BEGAN, 0.0)) if is_of_atomic else 0.0
 
 
-def _tell_scopes(transaction: Uncommitted) -> None:
-    for scope in open_scopes():
-        if transaction in scope.transactions:
-            return  # and so do the outer ones
-        scope.transactions = dict.fromkeys([*_still_open(scope), transaction])
+def _tell_scopes(head: Link[Scope], transaction: Uncommitted) -> None:
+    for link in links_from(head):
+        if link.told is transaction.activity:
+            return  # and so were the outer ones, which are older
+        link.told = transaction.activity
+        link.scope.transactions = dict.fromkeys([*_still_open(link.scope), transaction])
 
 
 def _still_open(scope: Scope) -> list[Uncommitted]:

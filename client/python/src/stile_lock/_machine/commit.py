@@ -167,6 +167,6 @@ def _stands_still(look: Look | None) -> bool:
 def _deadlock(awaited: bytes, held: bytes) -> str:
     return (
         f"probably a deadlock: this transaction waits for {wire.show(awaited)}, and holds {wire.show(held)} until its "
-        "commit, for which another caller waits. Try the transaction again. To avoid this, lock the keys in sorted "
-        "order, or all at once with lock_all. A call with a wait has no such limit"
+        "commit, for which another caller waits. Try the transaction again. To avoid this, lock the keys sorted "
+        "as strings, or all at once with lock_all. A call with a wait has no such limit"
     )

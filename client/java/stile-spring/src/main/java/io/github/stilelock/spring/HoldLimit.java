@@ -37,7 +37,7 @@ final class HoldLimit {
   private static final String DEADLOCK =
       "probably a deadlock: this transaction waits for \"%s\", and holds \"%s\" until its commit,"
           + " for which another caller waits. Try the transaction again. To avoid this, lock the"
-          + " keys in sorted order. A method with waitFor has no such limit";
+          + " keys sorted as strings. A method with waitFor has no such limit";
 
   private final OpenTransaction transaction;
   private final Times times;
