@@ -14,12 +14,12 @@ type platform struct {
 	os, cpu   string   // Node's process.platform and process.arch
 }
 
-// The programs for Linux are static, so one wheel serves glibc and musl. Go needs macOS 12.
+// The programs for Linux are static, so one wheel serves glibc and musl. Go needs macOS 13.
 var platforms = map[string]platform{
 	"linux-amd64":   {[]string{"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64"}, "linux", "x64"},
 	"linux-arm64":   {[]string{"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64"}, "linux", "arm64"},
-	"darwin-amd64":  {[]string{"macosx_12_0_x86_64"}, "darwin", "x64"},
-	"darwin-arm64":  {[]string{"macosx_12_0_arm64"}, "darwin", "arm64"},
+	"darwin-amd64":  {[]string{"macosx_13_0_x86_64"}, "darwin", "x64"},
+	"darwin-arm64":  {[]string{"macosx_13_0_arm64"}, "darwin", "arm64"},
 	"windows-amd64": {[]string{"win_amd64"}, "win32", "x64"},
 	"windows-arm64": {[]string{"win_arm64"}, "win32", "arm64"},
 }
