@@ -53,7 +53,7 @@ type OnceResult struct {
 // the call fails with the context's error.
 //
 // The record has times of the wall clock, so the machines' clocks must agree within 5
-// seconds. If a record shows a clock that is off by more than 30 seconds, the [Logger]
+// seconds. If a record shows a clock that is over 30 seconds ahead of this one, the [Logger]
 // gets a warning with the attribute clock_offset. If the key has the record of a
 // longer period, the error is [ErrInvalid], and has the command that ends that record.
 //

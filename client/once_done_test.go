@@ -164,8 +164,9 @@ func TestJobThatHasLostItsLockIsNotRecorded(t *testing.T) {
 	}
 }
 
+// A negative offset is also what an outage of the servers leaves.
 func TestRecordOfAClockThatIsFarOff(t *testing.T) {
-	for off, warns := range map[time.Duration]bool{30 * time.Second: false, 31 * time.Second: true, -31 * time.Second: true, -2 * time.Hour: true} {
+	for off, warns := range map[time.Duration]bool{30 * time.Second: false, 31 * time.Second: true, -31 * time.Second: false, -2 * time.Hour: false} {
 		virtual(t, func(w *world) {
 			until := time.Now().Add(time.Hour + off).UTC().Format(recordTime)
 			d := newNode()

@@ -9,7 +9,7 @@ import (
 
 const recordTime = "2006-01-02T15:04:05.000Z"
 
-// farOff is by how much a record may disagree with the servers' clock without a warning.
+// farOff is by how much a record may outlast its lease without a warning.
 const farOff = 30 * time.Second
 
 func parseRecord(value string) (OnceResult, bool) {
@@ -25,16 +25,14 @@ func parseRecord(value string) (OnceResult, bool) {
 }
 
 // checkClock compares a record's end with its lease, which the server counts on its own clock.
+// A longer lease shows nothing, because an outage extends it (SPEC.md 13.23).
 func (o *once) checkClock(record OnceResult, lease time.Duration) {
 	offset := time.Until(record.Until) - lease
-	if o.warned || offset.Abs() <= farOff {
+	if o.warned || offset <= farOff {
 		return
 	}
 	o.warned = true
 	text := "stile: a clock is far off, so the job may be skipped or run twice: check this machine and the one that made the record"
-	if offset < 0 {
-		text += ", unless the servers were away for so long"
-	}
 	o.c.warn(slog.LevelWarn, text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
 }
 

@@ -159,7 +159,7 @@ def test_a_duration_starts_shortly_before_a_late_grant(period: float, early: flo
     assert recorded_until(world) == pytest.approx(freed - early + period, abs=0.01)
 
 
-@pytest.mark.parametrize(("skew", "status"), [(29, "skipped"), (40, "skipped"), (-40, "skipped"), (4000, "ran")])
+@pytest.mark.parametrize(("skew", "status"), [(-29, "skipped"), (40, "skipped"), (-40, "skipped"), (4000, "ran")])
 def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
     world = World("s1:1")
     table = Table(world)
@@ -170,10 +170,9 @@ def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
     call = once(world, 3600, skew=skew)
     world.ends(call, 1)
     assert call.result.status == status
-    assert len(world.logs) == (abs(skew) > 30)
+    assert len(world.logs) == (skew < -30)  # an outage of the servers looks like a positive skew
     for line in world.logs:
         assert f"of test is off by {abs(skew)} s" in line
-        assert ("servers were away" in line) == (skew > 0)
 
 
 def error_for(period: float | str, record: bytes, wall: float, zone: tzinfo = UTC, key: bytes = b"job") -> str | None:

@@ -12,7 +12,7 @@ import { SignOfLife } from "./sign-of-life.js";
 const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
 const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
-const FAR_OFF = 30_000; // a record's clock that differs by more is reported
+const FAR_OFF = 30_000; // a record's clock that is further ahead is reported
 const RESTART_PAUSE = 250; // between two looks while the servers may be restarting
 const NOT_RECORDED = "the job ran, but that is not recorded";
 
@@ -164,21 +164,17 @@ export class Job<L extends JobLock> {
 		}
 	}
 
-	/** The server counts a record's lease on its own clock, so the lease shows whether the machines' clocks agree. */
+	/** The server counts a record's lease on its own clock, so a short lease shows a wrong clock. An outage makes a long one. */
 	private checkClock({ by, until }: { by: string; until: Date }, leaseMs: number): void {
 		const difference = until.getTime() - this.host.wall() - leaseMs;
-		if (Math.abs(difference) <= FAR_OFF || this.hasWarnedOfClock) {
+		if (difference <= FAR_OFF || this.hasWarnedOfClock) {
 			return;
 		}
 		this.hasWarnedOfClock = true;
-		const seconds = Math.round(Math.abs(difference) / 1000);
+		const seconds = Math.round(difference / 1000);
 		const cause = `the clock of this machine or of ${by} is off by ${seconds} s`;
-		const otherCause = difference < 0 ? ", or the servers were away for so long" : "";
 		const what = `the record ends at ${until.toISOString()}, but its lease ends in ${Math.round(leaseMs / 1000)} s`;
-		this.host.warn(
-			`once "${this.key}": ${what}: ${cause}${otherCause}. Check the clocks of both machines`,
-			"once: check the clocks",
-		);
+		this.host.warn(`once "${this.key}": ${what}: ${cause}. Check the clocks of both machines`, "once: check the clocks");
 	}
 
 	/** Refuses a record that this call's period can't explain. Both times come from the writer's clock, so no other clock counts. */

@@ -373,7 +373,7 @@ test("a record of a machine whose clock is far off is obeyed, with a warning", a
 	for (const [skew, warning] of [
 		[29_000, /^$/],
 		[31_000, /^once "job": .* of a is off by 31 s\. [^\n]*$/],
-		[-31_000, /^once "job": .* of a is off by 31 s, or the servers were away[^\n]*$/],
+		[-31_000, /^$/], // an outage of the servers looks the same
 	] as const) {
 		const faulty = new Faulty(() => 0);
 		const run = (name: string, skew: number) =>

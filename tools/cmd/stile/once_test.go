@@ -169,6 +169,18 @@ func TestOnceWarnsOfAClock(t *testing.T) {
 	run(t, n.env(), "once", "k", "--every", "15 minutes", "false").want(t, 0, "the clock of this machine or of ahead@host:1 is off by 4")
 }
 
+func TestOnceBlamesNoClockForALeaseThatAnOutageHasExtended(t *testing.T) {
+	t.Parallel()
+	env := startNode(t).env()
+	record := "once until=" + time.Now().Add(30*time.Minute).UTC().Format("2006-01-02T15:04:05.000Z") + " by=right@host:1"
+	run(t, env, "acquire", "k", "--lease", "31m", "--value", record).want(t, 0)
+	skipped := run(t, env, "once", "k", "--every", "1h", "false")
+	skipped.want(t, 0)
+	if skipped.stderr != "" {
+		t.Errorf("stile says %q; want nothing", skipped.stderr)
+	}
+}
+
 func TestOnceTakesOverFromADeadHolder(t *testing.T) {
 	t.Parallel()
 	env := startNode(t).env()

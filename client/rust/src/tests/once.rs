@@ -300,8 +300,9 @@ async fn job_that_was_asked_to_stop_is_not_done() {
 
 #[tokio::test(start_paused = true)]
 async fn record_from_a_clock_that_is_far_off_is_reported_once() {
+    // An outage of the servers leaves a lease that is longer than its record.
     for (until, lease, is_far) in
-        [(100, 71, false), (100, 69, true), (100, 131, true), (2, 40, true), (-40, 5, true)]
+        [(100, 71, false), (100, 69, true), (100, 131, false), (2, 40, false), (-40, 5, false)]
     {
         let (cluster, client) = Cluster::start().await;
         let until = wall_time() - HOUR + ms((3600 + until) as u64 * 1000);

@@ -26,7 +26,7 @@ from .sign_of_life import EXTRA_WAIT, EXTRA_WAITS_FOR, SignOfLife
 from .timers import NEVER
 
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
-FAR_OFF = 30.0  # a record whose clock differs by more is reported
+FAR_OFF = 30.0  # a record whose clock is further ahead is reported
 MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
@@ -196,17 +196,16 @@ class OnceCall(Script):
         return has_time and self.machine.retry_for is None and self.machine.pool.may_be_restarting(self._now)
 
     def _compare_clocks(self, by: str | None, until: float, lease: float) -> None:
-        """The server counts the record's lease on its own clock."""
-        longer = lease - (until - self._wall)
-        if abs(longer) <= FAR_OFF or self._clocks_differ:
+        """The server counts the record's lease on its own clock. A longer lease may come from an outage."""
+        ahead = until - self._wall - lease
+        if ahead <= FAR_OFF or self._clocks_differ:
             return
         self._clocks_differ = True
         self.warn(
-            "once %s: the clock of this machine or of %s is off by %.0f s%s: check the time on both machines",
+            "once %s: the clock of this machine or of %s is off by %.0f s: check the time on both machines",
             wire.show(self._key),
             by,
-            abs(longer),
-            ", or the servers were away for so long" if longer > 0 else "",
+            ahead,
         )
 
     def _compare_periods(self, record: OnceResult, token: int) -> None:

@@ -34,10 +34,7 @@ func (w onceWarnings) Handle(_ context.Context, r slog.Record) error {
 	if !found {
 		return nil
 	}
-	reason := fmt.Sprintf("the clock of this machine or of %s is off by %v", shown.Text(attrs["by"].String()), offset.Abs())
-	if offset < 0 {
-		reason += ", or the servers were away for so long"
-	}
+	reason := fmt.Sprintf("the clock of this machine or of %s is off by %v", shown.Text(attrs["by"].String()), offset)
 	w.a.warn("warning: by the record of %q, %s. With a wrong clock the command may be skipped or run twice: check both clocks", attrs["key"].String(), reason)
 	return nil
 }

@@ -166,24 +166,23 @@ public final class Once {
     return terms.waitMillis() == Wire.NO_LIMIT ? called.plus(min(half, MAX_EXTRA_WAITS)) : called;
   }
 
-  /** The server counts the record's lease on its own clock, so the two should agree. */
+  /** The server counts the record's lease on its own clock. An outage makes the lease longer. */
   private void checkClock(Skipped record, Duration lease) {
-    Duration surplus = lease.minus(Duration.between(host.now(), record.until()));
-    if (warnedOfClock || surplus.abs().compareTo(MAX_CLOCK_ERROR) <= 0) {
+    Duration ahead = Duration.between(host.now(), record.until()).minus(lease);
+    if (warnedOfClock || ahead.compareTo(MAX_CLOCK_ERROR) <= 0) {
       return;
     }
     warnedOfClock = true;
     host.warn(
         "once: check both clocks",
         ("once of \"%s\": the record ends at %s, but its lease has %d s left: the clock of this"
-                + " machine or of %s is off by %d s%s: check both clocks")
+                + " machine or of %s is off by %d s: check both clocks")
             .formatted(
                 Wire.show(terms.key()),
                 record.until(),
                 lease.toSeconds(),
                 record.by(),
-                surplus.abs().toSeconds(),
-                surplus.isNegative() ? "" : ", or the servers were away for so long"));
+                ahead.toSeconds()));
   }
 
   /** Refuses a record that this call's period can't have written, in any time zone. */

@@ -263,9 +263,8 @@ class OnceTest implements Once.Host {
       server.answer("W", "W job 7 " + lease + " 1 " + Wire.valueField(record));
       assertThat(once().claim()).isInstanceOf(OnceResult.Skipped.class);
     }
-    assertThat(warnings).hasSize(2).allMatch(text -> text.contains("of mars is off by 3"));
-    assertThat(warnings.get(0)).doesNotContain("servers were away");
-    assertThat(warnings.get(1)).contains("servers were away");
+    assertThat(warnings).hasSize(1).allMatch(text -> text.contains("of mars is off by 3"));
+    assertThat(warnings.get(0)).contains("has 29 s left"); // an outage explains the lease of 91 s
   }
 
   @Test
