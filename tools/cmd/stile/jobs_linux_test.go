@@ -71,11 +71,38 @@ func jobTable() map[string]row {
 	return table
 }
 
+// stopsAServer is a job whose trap signals a server, which runs a command before it exits.
+func stopsAServer(cleanUp string) string {
+	return `bash -c 'trap "echo TERM >>server.signals" TERM; echo $$ >server.pid
+		until [ -e server.signals ]; do sleep 0.05; done; ` + cleanUp + `' &
+		trap 'kill $!' EXIT; sh await server
+	`
+}
+
 // The command exits, and leaves processes behind.
 func leftoverRows() map[string]row {
+	const computes = "SECONDS=0; while ((SECONDS < 4)); do :; done"
+	const staysBusy = "while :; do :; done & echo $! >leftover.pid\n"
 	return map[string]row{
 		"leftover/ended":  {job: "sh work leftover & sh await leftover", gone: "leftover", status: cutOff},
 		"leftover/killed": {flags: "--grace 1s", job: "sh deaf leftover & sh await leftover", gone: "leftover", status: cutOff},
+		// A leftover that is exiting already fails nothing, and gets no second SIGTERM.
+		"leftover/exits/sleeping": {job: stopsAServer("sleep 0.2"), then: steps{has("server.signals", "TERM")}, last: steps{saysNothing}},
+		"leftover/exits/busy":     {job: stopsAServer(computes), then: steps{has("server.signals", "TERM")}, last: steps{saysNothing}},
+		"leftover/exits/beside-a-reader": {
+			command: "bash job", job: "exec > >(cat >/dev/null)\n" + stopsAServer("sleep 0.2"), last: steps{saysNothing},
+		},
+		"leftover/exits/after-a-failure": {job: stopsAServer("sleep 0.2") + "exit 3", status: 3, last: steps{saysNothing}},
+		"leftover/becomes-a-daemon":      {job: "(sleep 0.2; exec setsid sh work daemon) &", stay: "daemon", last: steps{saysNothing}},
+		// The wait for an exit is short, and some jobs have none.
+		"leftover/idle-has-no-grace": {flags: "--grace 10m", job: "sh work leftover &", gone: "leftover", status: cutOff},
+		"leftover/busy-past-grace":   {flags: "--grace 2s", job: staysBusy, gone: "leftover", status: cutOff, last: steps{tookAtLeast(2 * time.Second)}},
+		"leftover/busy-and-chosen":   {flags: "--grace 10m --leftover end", job: staysBusy, gone: "leftover"},
+		"leftover/busy-and-stopped":  {flags: "--grace 10m", job: staysBusy + "wait", how: steps{send("stile", syscall.SIGINT)}, gone: "leftover", status: 130},
+		"leftover/busy-under-lead": {
+			stile: "lead $KEY", flags: "--grace 10m", job: "[ -e leftover.pid ] && exec sh work second\n" + staysBusy,
+			how: steps{running("second"), term}, gone: "leftover",
+		},
 		"leftover/in-another-group": {
 			command: "bash job", job: "set -m; sh work leftover & sh await leftover", gone: "leftover", status: cutOff,
 		},
@@ -114,8 +141,24 @@ func leftoverRows() map[string]row {
 func readerRows() map[string]row {
 	const isLeft, isEnded = "keeps running without the lock", "sending them SIGTERM"
 	rows := map[string]row{
-		// An idle reader gets no signal, so a daemon can go on writing to it.
-		"reader/idle": {flags: "--grace 300ms", job: behindAPipe, stay: "reader", says: []string{isLeft}},
+		// An idle reader may be work that waits for a server.
+		"reader/idle":        {flags: "--grace 300ms", job: behindAPipe, gone: "reader", says: []string{isEnded}, status: cutOff},
+		"reader/idle-chosen": {flags: "--grace 300ms --leftover end", job: behindAPipe, gone: "reader"},
+		"reader/idle-beside-a-daemon": {
+			flags: "--grace 300ms", job: "setsid -f sh work daemon; " + behindAPipe, gone: "reader", stay: "daemon", status: cutOff,
+		},
+		"reader/idle-with-a-daemon-that-reads": {
+			flags: "--grace 300ms", job: "echo | (setsid -f sh work daemon; exec sh work reader) &", gone: "reader", stay: "daemon", status: cutOff,
+		},
+		"reader/idle-beside-that-of-a-daemon": {
+			flags: "--grace 300ms", command: "bash job", job: writesToAReader + "echo dump > >(sh work upload)",
+			gone: "upload", stay: "reader daemon", status: cutOff,
+		},
+		// A reader gets no signal if a daemon can go on writing to it.
+		"reader/idle-pipeline-for-a-daemon": {
+			flags: "--grace 300ms", command: "bash job", stay: "first second daemon", says: []string{isLeft},
+			job: "exec 2>/dev/null 3> >(echo $BASHPID >first.pid; exec cat > >(sh work second)); setsid -f sh work daemon; sh await second",
+		},
 		"reader/idle-for-a-daemon": {
 			flags: "--grace 300ms", command: "bash job", job: writesToAReader, stay: "reader daemon", says: []string{isLeft},
 		},

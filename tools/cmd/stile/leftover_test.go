@@ -4,6 +4,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -21,4 +22,16 @@ func TestEndingBackgroundWorkIsAFailureUnlessItIsChosen(t *testing.T) {
 	}
 	run(t, env, "holder", "once/default").want(t, 0, "once until=")
 	run(t, env, "lock", "lock/default", "--no-wait", "true").want(t, 0)
+}
+
+func TestTheFailureNamesTheLeftovers(t *testing.T) {
+	t.Parallel()
+	env := startNode(t).env()
+	got := run(t, env, "lock", "k", "-c", "for i in 1 2 3 4 5 6 7; do sleep 61 & echo $!; done")
+	got.want(t, 125)
+	_, failure, _ := strings.Cut(got.stderr, "the command has succeeded")
+	named := slices.DeleteFunc(strings.Fields(got.stdout), func(pid string) bool { return !strings.Contains(failure, "sleep (pid "+pid+")") })
+	if len(named) != 5 || !strings.Contains(failure, "and 2 more") {
+		t.Errorf("stile says %q; want five of the pids %q, and the number of the others", got.stderr, got.stdout)
+	}
 }

@@ -36,6 +36,7 @@ func (k *leadCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+	k.isService = true
 	signals := newServiceRelay(a.ctx)
 	// It waits for servers, too, and somebody has to see why nobody leads.
 	c, err := a.connect(signals.ctx, a.warnings())

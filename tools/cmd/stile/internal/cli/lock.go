@@ -28,9 +28,11 @@ type running struct {
 	leasing
 	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
 	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
-	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock. Without this flag, stile ends them, and exits with 125 if the command has succeeded."`
+	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read from a pipe get to finish), wait for them while holding KEY, or leave them running without the lock. Without this flag, they get a second to exit, or up to --grace while they are busy. stile then ends them, and exits with 125 if the command has succeeded."`
 
 	SignalCommandOnly bool `help:"While the command runs, send signals to it alone and not to its child processes, as servers such as Celery and gunicorn expect. SIGKILL still goes to all processes."`
+
+	isService bool // another machine waits to take over, so leftovers get no time to exit
 }
 
 type lockCommand struct {
@@ -200,6 +202,7 @@ func (k *running) run(a *app, command job.Command, lock job.Lease, locks []*clie
 	return job.Run(command, allLocks[*client.Lock]{lock, locks}, job.Options{
 		EndAt: endAt, Release: release, SignalCommandOnly: k.SignalCommandOnly,
 		Lease: k.Lease, Grace: grace, Leftover: job.Leftover(k.Leftover), Signals: signals, Warn: a.warn,
+		Patient: a.given["leftover"] == 0 && !k.isService,
 		NotRenewed: func() {
 			if job.MaxGrace(shortestLease(locks)) < grace*9/10 {
 				a.warn("the servers have granted ever shorter leases: has the account reached its max-hold?")
@@ -292,11 +295,12 @@ func (k *lockCommand) Run(a *app) error {
 
 // checkLeftovers fails a successful command whose background work was cut off, unless the user has chosen that.
 func (a *app) checkLeftovers(out job.Outcome) error {
-	if !out.EndedProcesses || a.given["leftover"] > 0 {
+	if out.EndedProcesses == "" || a.given["leftover"] > 0 {
 		return nil
 	}
-	return failed(ExitFailure, "the command has succeeded, but stile had to end a process that it left behind, whose work may be incomplete: "+
-		"give --leftover wait to hold the lock until such processes exit, --leftover leave to let them run without it, or --leftover end to accept their end")
+	return failed(ExitFailure, "the command has succeeded, but stile had to end what it left behind, whose work may be incomplete: %s. "+
+		"For a mere helper, such as Git's credential cache, give --leftover end to accept its end, or --leftover leave to let it run without the lock. "+
+		"For work that must finish, give --leftover wait, which holds the lock for as long as any such process runs", out.EndedProcesses)
 }
 
 // endedAs is the error that makes stile end as its command did, or by Ctrl+C.

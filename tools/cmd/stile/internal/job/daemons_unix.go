@@ -32,9 +32,10 @@ func (m *members) noteDaemons() {
 	}
 }
 
-// hasDaemon reports whether the latest search has found a daemon, other than the guard of an inner stile.
-func (m *members) hasDaemon() bool {
-	return m.knows(func(p process) bool { return m.daemons[p.session] && !p.zombie && !p.isGuard })
+// runningDaemons returns the daemons of the latest search, without the guard of an inner stile.
+func (m *members) runningDaemons() []process {
+	all := slices.Collect(maps.Values(m.known))
+	return slices.DeleteFunc(all, func(p process) bool { return !m.daemons[p.session] || p.zombie || p.isGuard })
 }
 
 func (m *members) knows(matches func(process) bool) bool {

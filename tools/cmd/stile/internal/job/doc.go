@@ -61,8 +61,8 @@
 //
 //   - In a container without the capability SYS_PTRACE, Run can't see the pipes of other users.
 //     It then doesn't wait for a reader that su has left behind.
-//   - On macOS, Run can't see pipes at all, and gives all remaining processes one second before
-//     it ends them.
+//   - On macOS, Run can't see pipes at all, nor whether a process is busy. It ends a reader like any
+//     other leftover, and Options.Patient waits for the whole grace period.
 //   - The guard can miss a daemon that has just started, if the daemon has cleared its
 //     environment or runs as another user.
 //   - If Run is killed with SIGKILL, the guard can miss a process that is less than a second old.

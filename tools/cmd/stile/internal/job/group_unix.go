@@ -135,7 +135,6 @@ func (r *run) pass(s syscall.Signal, to reach) {
 	}
 	r.pinJob()
 	r.askedToStop = r.askedToStop || isStop
-	r.wasSpared = r.wasSpared || sparesOthers
 	r.left.skipsDaemons = r.exited
 	if s == syscall.SIGTERM {
 		r.stop.take(r.job)

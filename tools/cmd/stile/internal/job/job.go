@@ -29,7 +29,7 @@ type Leftover string
 
 // The choices. Whatever was chosen, a lost lease ends them all.
 const (
-	EndThem   Leftover = "end"   // SIGTERM, and SIGKILL after the grace; readers of a pipe finish their work, or stay
+	EndThem   Leftover = "end"   // SIGTERM, and SIGKILL after the grace; readers of a pipe finish their work first
 	AwaitThem Leftover = "wait"  // the lock is held until they have ended, too
 	LeaveThem Leftover = "leave" // they keep running without the lock
 )
@@ -39,6 +39,8 @@ type Options struct {
 	Lease    time.Duration // requested at each renewal
 	Grace    time.Duration // from SIGTERM to SIGKILL
 	Leftover Leftover
+	// Patient makes EndThem wait a moment first, because the leftovers may be exiting already.
+	Patient bool
 	// EndAt is when the command gets SIGTERM; zero means never.
 	EndAt time.Time
 	// SignalCommandOnly sends Signals and SIGTERM to the command alone, for as long as it runs.
@@ -71,8 +73,9 @@ type Outcome struct {
 	// LeftProcesses means that the command has exited before a process of its own, which Run
 	// has then ended or left running. Daemons count too.
 	LeftProcesses bool
-	// EndedProcesses means that Run has ended such a process, although nobody had told the job to stop.
-	EndedProcesses bool
+	// EndedProcesses names those that Run has ended, although nobody had told the job to stop. It is
+	// empty if there were none.
+	EndedProcesses string
 
 	// Interrupted means that the command got Ctrl+C, whatever it made of that.
 	Interrupted bool

@@ -3,24 +3,37 @@
 package job
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/shown"
 )
 
 // settleFor is how long Run waits for busy leftovers before it looks what they are. A process that
 // the shell has just forked has neither its input nor its session yet.
 const settleFor = time.Second
 
+// exitWithin is how long Options.Patient waits for leftovers that are idle. A server may have had its signal
+// from the script's trap, and the helpers of a process pool exit only when they see that their parent is gone.
+const exitWithin = time.Second
+
 // leftovers is what Run knows of the processes that the command has left behind.
 type leftovers struct {
 	since   time.Time
 	settled bool
+	ended   []process // see Outcome.EndedProcesses
 
-	killAt time.Time // of those that are no readers; zero until they have had SIGTERM
+	// These are about the leftovers that are no readers.
+	others  progress
+	overdue bool      // they have had their time to exit
+	killAt  time.Time // zero until they have had SIGTERM
 
 	readers progress
-	idle    bool // the readers have stopped working, and stay
+	idle    bool         // the readers have stopped working
+	staying map[int]bool // the pids of the idle readers that serve a daemon
 	// awaitsDaemons: only the readers in the sessions of daemons are left. skipsDaemons: that wait is over.
 	awaitsDaemons, skipsDaemons bool
 }
@@ -106,8 +119,7 @@ func (r *run) settle() bool {
 		return true
 	}
 	r.job.search()
-	isBusy := slices.ContainsFunc(r.job.members(), func(p process) bool { return p.busy })
-	if isBusy && time.Since(r.left.since) < settleFor {
+	if anyBusy(r.job.members()) && time.Since(r.left.since) < settleFor {
 		return false
 	}
 	r.job.findDaemons()
@@ -115,10 +127,30 @@ func (r *run) settle() bool {
 	return true
 }
 
-func (r *run) reportLeftovers() {
+// reportLeftovers comes before their SIGTERM.
+func (r *run) reportLeftovers(processes []process) {
 	r.out.LeftProcesses = true
-	r.out.EndedProcesses = r.out.EndedProcesses || !r.askedToStop
-	r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
+	if !r.askedToStop {
+		r.left.ended = append(r.left.ended, processes...)
+		r.out.EndedProcesses = r.job.namesOf(r.left.ended)
+	}
+	r.o.Warn("the command has ended and left processes behind: %s; sending them SIGTERM, see --leftover", r.job.namesOf(processes))
+}
+
+// namesOf lists processes for the user. It leaves out their arguments, which may have secrets.
+func (m *members) namesOf(processes []process) string {
+	const most = 5
+	if len(processes) == 0 { // there is no process table
+		return fmt.Sprintf("the process group %d", m.command.pid)
+	}
+	var names []string
+	for _, p := range processes[:min(most, len(processes))] {
+		names = append(names, fmt.Sprintf("%s (pid %d)", shown.Text(p.name), p.pid))
+	}
+	if len(processes) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(processes)-most))
+	}
+	return strings.Join(names, ", ")
 }
 
 // noteSurvivors is called when Run waits for nothing more.
@@ -131,7 +163,7 @@ func (r *run) noteSurvivors() {
 	}
 }
 
-// endLeftovers is polled for EndThem, and reports whether only idle readers are left. Readers get to
+// endLeftovers is polled for EndThem, and reports whether only the readers that stay are left. Readers get to
 // finish their input, which ends when the other leftovers have ended.
 func (r *run) endLeftovers() bool {
 	now, left := r.update(), &r.left
@@ -145,8 +177,10 @@ func (r *run) endLeftovers() bool {
 	case len(readers) == 0 && left.sparesReaders():
 		r.terminate(left.killAt)
 	case len(readers) == 0 && !r.job.live():
-	case len(readers) == 0, len(others) == 0 && left.idle && !r.readersMayStay():
-		r.reportLeftovers()
+	case r.isPatient() && (len(readers) == 0 || len(others) > 0):
+		r.awaitExit(others, now)
+	case len(readers) == 0, len(others) == 0 && left.idle && r.wasStopped():
+		r.reportLeftovers(r.job.members())
 		r.terminate(r.graceEnd(now))
 	case len(others) > 0 && !left.sparesReaders():
 		r.askToEnd(others, r.stop.take(r.job))
@@ -160,8 +194,9 @@ func (r *run) endLeftovers() bool {
 	case left.idle:
 		r.warnOnce("idle", "the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace)
 		return true
-	case !r.readersWork(readers):
-		left.idle = true
+	case !r.readersWork(readers) && now.Sub(left.since) >= exitWithin:
+		left.idle, left.overdue = true, true
+		left.staying = r.job.servingDaemons(readers)
 		left.readers = progress{}
 		_, others = r.job.splitReaders(left.reads)
 		if len(others) > 0 {
@@ -172,24 +207,35 @@ func (r *run) endLeftovers() bool {
 	return false
 }
 
-// readersMayStay reports whether idle readers are left running. In a job that was interrupted or has failed, a reader
-// may be the work itself, as in `list | worker &`. But a daemon of a failed job would die with the reader of its output.
-func (r *run) readersMayStay() bool {
-	wasStopped := r.askedToStop || slices.Contains(stopStatuses, r.out.Status)
-	hasFinished := r.out.Status == 0 && !r.wasSpared
-	return !wasStopped && (hasFinished || r.job.hasDaemon())
+// wasStopped reports whether the job was interrupted. No leftover then gets time to exit, and no reader stays.
+func (r *run) wasStopped() bool { return r.askedToStop || slices.Contains(stopStatuses, r.out.Status) }
+
+// isPatient reports whether the leftovers that are no readers may still exit by themselves.
+func (r *run) isPatient() bool { return r.o.Patient && !r.left.overdue && !r.wasStopped() }
+
+// awaitExit takes one look at the leftovers that are no readers. Their time is over when they were idle for
+// exitWithin, or at the end of the grace period.
+func (r *run) awaitExit(others []process, now time.Time) {
+	// On a loaded machine, the looks of a whole period can miss that a process has begun to wait for a CPU.
+	areIdle := r.left.others.isOver(others, now, exitWithin) && !anyBusy(others)
+	r.left.overdue = areIdle || now.Sub(r.left.since) >= max(exitWithin, r.o.Grace)
+	if r.left.overdue {
+		r.job.findDaemons() // a leftover may have started one meanwhile
+	}
 }
 
 // reads is the test for a reader. A process whose input is closed may have read all of it, so
-// it gets to finish its work. But only the reader of a pipe may stay.
+// it gets to finish its work. Of the idle readers, only those that stay still count.
 func (l *leftovers) reads(pid int) bool {
-	input := inputOf(pid)
-	return input == pipeInput || input == unknownInput && !l.idle
+	if l.idle {
+		return l.staying[pid]
+	}
+	return inputOf(pid) != otherInput
 }
 
 // askToEnd begins the grace period of the leftovers that are no readers.
 func (r *run) askToEnd(others []process, needSIGTERM bool) {
-	r.reportLeftovers()
+	r.reportLeftovers(others)
 	r.left.killAt = r.graceEnd(r.update())
 	if needSIGTERM {
 		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)

@@ -18,6 +18,7 @@ import (
 // process is an entry of the system's process table.
 type process struct {
 	pid, parent, group int
+	name               string // of its program, which the system cuts to 15 or 16 bytes
 	started            int64  // in a unit of the system; with pid, it identifies the process
 	session            int    // set by processesOf
 	ignored            uint64 // the signals, with the lowest bit for the number 1

@@ -41,7 +41,6 @@ type run struct {
 	exited      bool   // the command itself
 	hadSIGTERM  bool   // all that members.ask reaches
 	askedToStop bool   // by a signal that Run has sent
-	wasSpared   bool   // the rest of the job, from a signal that would have ended it
 	gotSIGTSTP  bool   // this process itself, since it was last resumed
 	said        string // see warnOnce
 	lookedAt    time.Time

@@ -34,9 +34,10 @@ func processFrom(info *unix.KinfoProc) process {
 		pid:     int(info.Proc.P_pid),
 		parent:  int(info.Eproc.Ppid),
 		group:   int(info.Eproc.Pgid),
+		name:    unix.ByteSliceToString(info.Proc.P_comm[:]),
 		started: info.Proc.P_starttime.Nano(),
 		ignored: uint64(info.Proc.P_sigignore),
-		busy:    true, // so that all leftovers get a moment, as inputOf can't tell the readers
+		busy:    true, // the table doesn't tell, and inputOf can't tell the readers either
 	}
 }
 
@@ -50,5 +51,7 @@ func environOf(pid int) []byte {
 func argumentsOf(pid int) []byte { return environOf(pid) }
 
 func inputOf(int) input { return otherInput }
+
+func writesToInputOf(int, int) bool { return false }
 
 func bytesMovedBy(int) int64 { return 0 }

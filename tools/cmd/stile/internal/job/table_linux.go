@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -122,9 +123,10 @@ func readStat(pid int) (process, error) {
 		return process{}, err
 	}
 	// The program's name comes before these fields, and may contain any byte.
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	nameEnd := strings.LastIndexByte(text, ')')
+	fields := strings.Fields(text[nameEnd+1:])
 	const state, parent, group, session, threads, started, ignored, exitCode = 0, 1, 2, 3, 17, 19, 30, 49
-	if len(fields) <= exitCode {
+	if nameEnd < 0 || len(fields) <= exitCode {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
 	number := func(field int) int64 {
@@ -139,6 +141,7 @@ func readStat(pid int) (process, error) {
 		zombie: fields[state] == "Z" && fields[threads] == "1",
 		busy:   fields[state] == "R" || fields[state] == "D",
 	}
+	_, p.name, _ = strings.Cut(text[:nameEnd], "(")
 	if p.session < 0 { // it was reaped while the kernel wrote the text
 		return process{}, unix.ESRCH
 	}
@@ -185,6 +188,29 @@ func inputOf(pid int) input {
 		return pipeInput
 	}
 	return otherInput
+}
+
+// writesToInputOf reports whether a process has the reader's standard input open for writing. It
+// also reports true if the system hides the writer's files.
+func writesToInputOf(writer, reader int) bool {
+	// The links are compared as text, because a stat of the writer's files could hang on a network file system.
+	target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", reader))
+	if err != nil {
+		return false
+	}
+	dir := fmt.Sprintf("/proc/%d/fd/", writer)
+	links, err := os.ReadDir(dir)
+	if err != nil {
+		return errors.Is(err, fs.ErrPermission)
+	}
+	return slices.ContainsFunc(links, func(link fs.DirEntry) bool {
+		itsTarget, err := os.Readlink(dir + link.Name())
+		if err != nil || itsTarget != target {
+			return errors.Is(err, fs.ErrPermission)
+		}
+		info, err := link.Info() // the mode of the link tells how the file was opened
+		return err == nil && info.Mode()&unix.S_IWUSR != 0
+	})
 }
 
 // bytesMovedBy returns how much a process has read and written, or 0 if the system hides that.

@@ -17,4 +17,6 @@ func argumentsOf(int) []byte { return nil }
 
 func inputOf(int) input { return otherInput }
 
+func writesToInputOf(int, int) bool { return false }
+
 func bytesMovedBy(int) int64 { return 0 }
