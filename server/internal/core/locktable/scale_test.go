@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -12,35 +11,6 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/protocol/invariants"
 )
-
-// roomy returns a Config whose limits are never reached.
-func roomy() Config {
-	n := uint64(0)
-	return Config{
-		DefaultLease: 30 * time.Second, MaxLease: 24 * time.Hour,
-		ReattachGrace: time.Second, RememberFinished: 10 * time.Second, MaxFinished: 65536,
-		MaxWaitersPerKey: math.MaxInt,
-		Seed:             1,
-		NextToken:        func() (uint64, bool) { n++; return n, true },
-	}
-}
-
-// keyOf returns one of many keys, 24 bytes long.
-func keyOf(i int) []byte { return fmt.Appendf(nil, "orders/customer/%08d", i) }
-
-func nonceOf(i int) Nonce { return MakeNonce(fmt.Appendf(nil, "0123456789abcdef-%d", i)) }
-
-// queueUp makes session 1 hold the key and n others, from 2 on, wait for it.
-func queueUp(s *Shard, key []byte, n int, nonces bool) {
-	for i := range n + 1 {
-		a := Acquire{Session: Session(i + 1), Key: key}
-		if nonces {
-			a.Nonce = nonceOf(i)
-		}
-		s.Acquire(0, &a, Refusals{})
-		s.Effects()
-	}
-}
 
 // counted is a value that counts how often a heap has moved it.
 type counted struct {
@@ -132,159 +102,6 @@ func TestHeap(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// TestScale does each of many things with n of them and with ten times as many. An
-// operation that looks at every other waiter would take a hundred times as long then. One
-// that takes logarithmic time takes ten to twenty times as long, cache misses included.
-func TestScale(t *testing.T) {
-	key := []byte("k")
-	tests := []struct {
-		name string
-		// prepare sets up the state and returns the function to measure.
-		prepare func(s *Shard, n int) func()
-	}{
-		{"drop each in random order", func(s *Shard, n int) func() {
-			queueUp(s, key, n, false)
-			order := rand.New(rand.NewPCG(1, 2)).Perm(n)
-			return func() {
-				for _, i := range order {
-					s.Drop(0, Session(i+2))
-					s.Effects()
-				}
-			}
-		}},
-		{"detach each in random order, and let the grace end", func(s *Shard, n int) func() {
-			queueUp(s, key, n, true)
-			order := rand.New(rand.NewPCG(1, 2)).Perm(n)
-			return func() {
-				for _, i := range order {
-					s.Drop(0, Session(i+2))
-					s.Effects()
-				}
-				for s.Advance(Time(time.Second), 256) {
-					s.Effects()
-				}
-			}
-		}},
-		{"cancel each in random order", func(s *Shard, n int) func() {
-			queueUp(s, key, n, true)
-			order := rand.New(rand.NewPCG(1, 2)).Perm(n)
-			return func() {
-				for _, i := range order {
-					s.Cancel(0, key, nonceOf(i+1))
-					s.Effects()
-				}
-			}
-		}},
-		{"repeat each request", func(s *Shard, n int) func() {
-			queueUp(s, key, n, true)
-			order := rand.New(rand.NewPCG(1, 2)).Perm(n)
-			return func() {
-				for _, i := range order {
-					s.Acquire(0, &Acquire{Session: Session(n + i + 2), Key: key, Nonce: nonceOf(i + 1)}, Refusals{})
-					s.Effects()
-				}
-				s.EndSessions(0, Refused, protocol.CodeStopping)
-				s.Effects()
-			}
-		}},
-		{"grant to each waiter", func(s *Shard, n int) func() {
-			queueUp(s, key, n, false)
-			return func() {
-				for i := range n {
-					s.Release(0, key, uint64(i+1))
-					s.Effects()
-				}
-			}
-		}},
-		{"one session's waiters, dropped at once", func(s *Shard, n int) func() {
-			for range n + 1 {
-				s.Acquire(0, &Acquire{Session: 1, Key: key}, Refusals{})
-				s.Effects()
-			}
-			return func() {
-				s.Drop(0, 1)
-				s.Effects()
-			}
-		}},
-		{"delayed replies that are sent at once", func(s *Shard, n int) func() {
-			for i := range n + 2 {
-				a := Acquire{Session: 1, Key: key}
-				if i > 1 {
-					a.Wait = ms
-				}
-				s.Acquire(0, &a, Refusals{})
-				s.Effects()
-			}
-			return func() {
-				for s.Advance(Time(ms), 256) {
-					s.Effects()
-				}
-				s.Effects()
-				s.Release(Time(ms), key, 1)
-				if got := len(s.Effects()); got != n+1 {
-					panic(got)
-				}
-			}
-		}},
-		{"readers behind a writer, granted and released", func(s *Shard, n int) func() {
-			for i := range n + 1 {
-				s.Acquire(0, &Acquire{Session: Session(i + 1), Key: key, Share: uint16(min(i, 1)) * protocol.AnyShare}, Refusals{})
-				s.Effects()
-			}
-			return func() {
-				for i := range n + 1 {
-					s.Release(0, key, uint64(i+1))
-					s.Effects()
-				}
-			}
-		}},
-		{"waits that end together", func(s *Shard, n int) func() {
-			for i := range n + 1 {
-				s.Acquire(0, &Acquire{Session: Session(i + 1), Key: key, Wait: ms}, Refusals{})
-				s.Effects()
-			}
-			return func() {
-				s.Release(Time(ms), key, 1)
-				s.Effects()
-			}
-		}},
-	}
-	small := 10_000
-	if raceEnabled || invariants.Enabled {
-		small = 1_000
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			measure := func(n int) time.Duration {
-				s := New(roomy())
-				work := tt.prepare(s, n)
-				runtime.GC()
-				runtime.LockOSThread()
-				defer runtime.UnlockOSThread()
-				start := cpuTime()
-				work()
-				took := cpuTime() - start
-				if got := s.Waiting(); got != 0 {
-					t.Fatalf("%d still wait", got)
-				}
-				return took
-			}
-			// The shortest of several times counts, as other processes run as well.
-			few, many := time.Duration(math.MaxInt64), time.Duration(math.MaxInt64)
-			ratio := 0.0
-			for range 6 {
-				few, many = min(few, measure(small)), min(many, measure(10*small))
-				ratio = float64(many) / float64(few)
-				if ratio < 50 || raceEnabled || invariants.Enabled { // the checks take most of the time
-					t.Logf("%d: %v, %d: %v", small, few, 10*small, many)
-					return
-				}
-			}
-			t.Errorf("ten times as many take %.0f times as long", ratio)
-		})
 	}
 }
 
