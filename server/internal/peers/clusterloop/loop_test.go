@@ -65,3 +65,20 @@ func TestOnlyTheMemberEndsAPause(t *testing.T) {
 		t.Errorf("the node was told %v after a tick at %v", passed, woke)
 	}
 }
+
+// A request for the status may be the first thing that the loop does after a pause of the process.
+func TestStatusFollowsALookAtTheClock(t *testing.T) {
+	cfg := configOf(t, unreachablePeers)
+	cfg.Heartbeat, cfg.FailureTimeout = time.Hour, 5*time.Hour // no regular tick comes during the test
+	var now atomic.Int64
+	now.Store(int64(time.Hour))
+	cfg.Clock = func() time.Duration { return time.Duration(now.Load()) }
+	l, _ := start(t, cfg)
+	if !l.Status().Starting {
+		t.Fatal("a new node is not starting")
+	}
+	now.Add(int64(24 * time.Hour))
+	if l.Status().Starting {
+		t.Error("the status is that from before the pause")
+	}
+}

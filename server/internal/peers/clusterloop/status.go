@@ -8,7 +8,11 @@ import (
 
 // Status returns the state of the cluster as this node sees it.
 func (l *Loop) Status() (s contract.Status) {
-	l.call(func() { s = l.status() })
+	l.call(func() {
+		// After a pause of the process, the member has its old view until it looks at the clock.
+		l.driver.tick(l.cfg.Clock())
+		s = l.status()
+	})
 	return s
 }
 
