@@ -106,8 +106,50 @@ func (b busy) sharedKeysShowTheirPermits(t *testing.T) {
 	p.shows("#list > li:nth-child(1) summary", "2 of 5 permits taken")
 	p.shows("#list > li:nth-child(2) summary", "read lock with 2 holders")
 	p.do(click("#list > li:nth-child(2) summary"))
-	p.shows("#list .detail", "Held by ann", "Shared with bob")
+	p.shows("#list .detail", "Held by ann", "Held by bob")
 	p.lacks("#list", "at most")
+}
+
+func (b busy) eachHolderHasItsOwnCommands(t *testing.T) {
+	const acquire = "A permits/pool 0 %d /5"
+	alive, crashed := hello(t, b.Node(1), "alive"), hello(t, b.Node(1), "crashed")
+	aliveToken := alive.ask(fmt.Sprintf(acquire, 7000))[2]
+	crashedToken := crashed.ask(fmt.Sprintf(acquire, 600))[2]
+	ok(t, crashed.Close())
+
+	p := b.look(t, b.Node(1).Admin, "?prefix=permits/pool")
+	p.shows(firstKey, "2 of 5 permits taken")
+	p.do(click(firstKey))
+	commands := func(token string) string {
+		return fmt.Sprintf("stile break --soft --token %[1]s -- 'permits/pool' stile release --token %[1]s -- 'permits/pool'", token)
+	}
+	const first, second = ".holders dl:nth-child(1)", ".holders dl:nth-child(2)"
+	p.shows(first, "Held by crashed", "State disconnected", "Token "+crashedToken, ", in 9 min", commands(crashedToken))
+	p.shows(second, "Held by alive", "Token "+aliveToken, ", in 1 h 56 min", commands(aliveToken))
+	p.lacks(second, "disconnected")
+	p.shows("#list .detail", "only if its holder is dead")
+	p.picture("semaphore")
+}
+
+func (b busy) pastHoldersTellTheirLimit(t *testing.T) {
+	const limit = "A node remembers only the latest 10 holders of a key."
+	earlier := hello(t, b.Node(1), "earlier")
+	earlier.release("often", earlier.take("often"))
+	p := b.look(t, b.Node(1).Admin, "?prefix=often")
+	p.shows(firstKey, "often free")
+	p.do(click(firstKey))
+	p.shows("#list .past", "by earlier")
+	p.lacks("#list .past", limit)
+
+	for range 15 {
+		earlier.release("often", earlier.take("often"))
+	}
+	p.shows("#list .past", limit)
+	// The page has its own copy of the node's limit.
+	listed := eval[int](p, `document.querySelectorAll('#list .past li').length`)
+	if listed != 10 {
+		t.Errorf("the page lists %d past holders", listed)
+	}
 }
 
 // A shell runs each command that the page shows, with a stile that prints its last argument.

@@ -160,3 +160,21 @@ func (b busy) addressKeepsNodeAndSearch(t *testing.T) {
 	waitFor(p, `location.search === '?node=active&prefix=stock%2F1234'`)
 	p.shows(firstKey, "stock/1234")
 }
+
+// The link that skips to the keys makes an entry in the browser's history, so Back stays on the page.
+func (b busy) searchFollowsBackAndForward(t *testing.T) {
+	const form = `[document.querySelector('#prefix').value, document.querySelector('[name=order]:checked').value].join()`
+	p := b.look(t, b.Node(1).Admin, "?prefix=stock/1111")
+	p.shows(firstKey, "stock/1111")
+	p.do(chromedp.KeyEvent(kb.Tab + kb.Enter))
+	waitFor(p, `location.hash === '#keys'`)
+	p.do(click("input[value=key]"), enter("#prefix", "stock/1222"))
+	p.shows(firstKey, "stock/1222")
+
+	eval[bool](p, `history.back(), true`)
+	p.shows(firstKey, "stock/1111")
+	waitFor(p, form+` === 'stock/1111,busiest'`)
+	eval[bool](p, `history.forward(), true`)
+	p.shows(firstKey, "stock/1222")
+	waitFor(p, form+` === 'stock/1222,key'`)
+}

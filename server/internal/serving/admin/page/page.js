@@ -13,7 +13,7 @@ import { rewind, watchPager } from "./scripts/pager.js";
 import { drawRates, noteRates } from "./scripts/rates.js";
 import { watchSearch } from "./scripts/search.js";
 
-let drawnAt = 0; // when the data on the page arrived
+let drawnAt = 0; // when the data on the page was requested
 let awaitsFrame = false;
 
 function drawSoon() {
@@ -30,7 +30,7 @@ function draw() {
 	const { overview } = feed;
 	// The pause may have begun since the frame was requested.
 	if (!overview || feed.paused) return;
-	drawnAt = feed.arrivedAt;
+	drawnAt = feed.askedAt;
 	$("main").hidden = false;
 	$("pause").hidden = false;
 	set($("node"), overview.node);
@@ -86,6 +86,8 @@ $("other-view").onclick = (event) => {
 	history.replaceState(null, "", otherView());
 	askNow();
 };
+// Back and Forward may lead to the view of another node.
+addEventListener("popstate", askNow);
 $("more").onclick = () => {
 	toggleAllChanges();
 	if (feed.overview) drawChanges(feed.overview);

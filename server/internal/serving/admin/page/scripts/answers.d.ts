@@ -127,6 +127,7 @@ export interface Overview extends Scan {
 	replication: string;
 	cluster_version: number;
 	max_cluster_version: number;
+	ready: boolean;
 	stopping?: boolean;
 	held: number;
 	waiting: number;

@@ -6,7 +6,7 @@ import { $, announce, byId, element, set } from "./dom.js";
 import { feed } from "./feed.js";
 import { count, number } from "./format.js";
 import { List } from "./list.js";
-import { reachesActive } from "./nodes.js";
+import { anotherIsActive, reachesActive } from "./nodes.js";
 import { shown } from "./text.js";
 
 /** @type {Record<string, string>} */
@@ -41,7 +41,8 @@ export function drawBanner(overview) {
 	$("problems").hidden = !overview.problems.length;
 	// The node decides what a problem is. A node that is starting lists no peer yet, and an account gets only the number.
 	const hasProblems = overview.problems.length > 0 || Boolean(overview.hidden_problems);
-	const isWell = !hasProblems && cluster.peers.every((peer) => peer.reachable);
+	// After a pause, a node is not ready until its peers have confirmed its role. They count as reachable meanwhile.
+	const isWell = overview.ready && !hasProblems && cluster.peers.every((peer) => peer.reachable);
 	$("active").setAttribute("data-tone", isWell ? "go" : "wait");
 	drawOtherView(cluster);
 	drawAccount(overview);
@@ -65,7 +66,7 @@ function reasonOf(cluster) {
 		return reason;
 	}
 	if (cluster.active < 0) {
-		return `This is node ${cluster.id}, ${cluster.role}: ${cluster.reason}. Requests are on hold for a moment, then refused.`;
+		return `This node grants no locks. It is node ${cluster.id}, ${cluster.role}: ${cluster.reason}.`;
 	}
 	const copy = !cluster.complete && reachesActive(cluster) ? " It has no complete copy of the lock table yet." : "";
 	return `This is node ${cluster.id}, a ${cluster.role}. It redirects clients to node ${cluster.active}.${copy}`;
@@ -76,8 +77,7 @@ export function drawOtherView(cluster) {
 	const link = byId("other-view", HTMLAnchorElement);
 	set(link, showsActive() ? "Show the node that serves this page" : "Show the active node");
 	link.href = otherView();
-	const anotherIsActive = cluster.role !== "active" && cluster.active >= 0;
-	$("views").hidden = !showsActive() && !anotherIsActive;
+	$("views").hidden = !showsActive() && !anotherIsActive(cluster);
 }
 
 /**

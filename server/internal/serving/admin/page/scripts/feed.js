@@ -9,7 +9,7 @@ import { clearSecretField, signIn } from "./signin.js";
 
 const askEvery = 1_000;
 // By default, a failover takes about a second.
-const staleAfter = 2_000;
+export const staleAfter = 2_000;
 const firstRetry = 500;
 const lastRetry = 10_000;
 
@@ -19,6 +19,8 @@ export const feed = {
 	state: "connecting",
 	/** @type {Overview | null} the latest one */
 	overview: null,
+	/** The overview is from a moment between these two times, so its age counts from the first. */
+	askedAt: 0,
 	arrivedAt: 0,
 	paused: false,
 	/** Why the connection was lost. */
@@ -62,13 +64,19 @@ function enter(state) {
 	listener.onState();
 }
 
+/** @returns {State} */
+function connectedState() {
+	if (feed.paused) return "paused";
+	return performance.now() - feed.askedAt > staleAfter ? "stale" : "live";
+}
+
 export function togglePause() {
 	feed.paused = !feed.paused;
-	if (["live", "stale", "paused"].includes(feed.state)) enter(feed.paused ? "paused" : "live");
+	if (["live", "stale", "paused"].includes(feed.state)) enter(connectedState());
 }
 
 export function checkAge() {
-	if (feed.state === "live" && performance.now() - feed.arrivedAt > staleAfter) enter("stale");
+	if (feed.state === "live") enter(connectedState());
 }
 
 /**
@@ -90,17 +98,19 @@ export async function follow(given) {
 
 async function pollUntilFailure() {
 	for (let afterGap = true; ; afterGap = false) {
+		const askedAt = performance.now();
 		/** @type {Overview} */
 		const overview = await ask("overview", {});
 		const before = feed.overview;
 		feed.overview = overview;
+		feed.askedAt = askedAt;
 		feed.arrivedAt = performance.now();
 		failures = 0;
 		if (feed.state === "lost") announce("Connected again.");
 		if (afterGap) clearSecretField();
-		enter(feed.paused ? "paused" : "live");
+		enter(connectedState());
 		listener.onOverview(overview, before, afterGap);
-		await sleep(askEvery);
+		await sleep(askedAt + askEvery - performance.now());
 	}
 }
 

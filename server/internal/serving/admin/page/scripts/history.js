@@ -28,7 +28,7 @@ export function drawHistory() {
 	set($("history-empty"), none);
 	$("history-empty").hidden = list.rows.size > 0;
 	const more = past?.more ? `: the latest ${mostEnded}; “stile history” shows more` : "";
-	set($("history-note"), `past holders of keys${such}, seen by this node${more}`);
+	set($("history-note"), `past holders of keys${such}, seen by this node${past ? poll.ageNote() : ""}${more}`);
 }
 
 export const forgetHistory = () => poll.reset();

@@ -15,7 +15,7 @@ const mostWaiters = 200;
 
 export class KeyRow {
 	#summary;
-	#detail = new Detail();
+	#detail;
 	#past;
 	#problem = element("p", "error");
 	#details;
@@ -27,6 +27,7 @@ export class KeyRow {
 		const { key } = listed;
 		this.sighting = listed;
 		this.#summary = new Summary(key);
+		this.#detail = new Detail(key);
 		this.#past = new PastHolders(key);
 		const name = element("bdi", "key", ...keyNodes(key));
 		const body = element("div", "detail", name, this.#problem, this.#detail.element, this.#past.element);

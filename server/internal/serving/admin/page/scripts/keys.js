@@ -8,6 +8,7 @@ import { count, duration, number, secondsSince } from "./format.js";
 import { KeyRow } from "./key.js";
 import { List } from "./list.js";
 import { findKeys, topKeys } from "./lookup.js";
+import { anotherIsActive } from "./nodes.js";
 import { drawPager, pager } from "./pager.js";
 import { Poll } from "./poll.js";
 import { prefixProblem, search } from "./search.js";
@@ -104,7 +105,9 @@ function noteOf(found, overview) {
 	const { scan_time, scan_pending } = found?.scan ?? {};
 	if (scan_time) note += `, chosen ${duration(secondsSince(scan_time, Date.parse(overview.time)))} ago`;
 	if (scan_pending) note += ", still searching";
-	if (overview.role !== "active") note += ", from this node’s copy; the active node’s page knows more of the clients";
+	note += poll.ageNote();
+	if (overview.role !== "active") note += ", from this node’s copy";
+	if (anotherIsActive(overview.cluster)) note += "; the active node’s page knows more of the clients";
 	return note;
 }
 

@@ -14,6 +14,9 @@ const cards = new List($("nodes"), (card) => card.node.id, makeCard);
 /** @param {Cluster} cluster */
 export const reachesActive = (cluster) => cluster.peers.some((peer) => peer.id === cluster.active && peer.reachable);
 
+/** @param {Cluster} cluster */
+export const anotherIsActive = (cluster) => cluster.role !== "active" && cluster.active >= 0;
+
 /** @param {Overview} overview */
 export function drawNodes(overview) {
 	const { cluster, release, max_cluster_version } = overview;

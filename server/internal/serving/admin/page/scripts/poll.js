@@ -1,15 +1,10 @@
 import { problemOf } from "./api.js";
 import { feed } from "./feed.js";
-
-// The header tells the age of the overview. This pause is shorter than the feed's, so each overview starts a request.
-const shortestPause = 500;
-// A slow node is asked less often: the pause is so many times the duration of the last request.
-const slowdown = 10;
-const longestPause = 10_000;
+import { asOf } from "./header.js";
 
 /**
- * A request that is repeated for as long as the page shows its answer. A poll has no timer, so it rests
- * whenever the page draws nothing.
+ * A request that is repeated with each overview, for as long as the page shows its answer. A slow node gets one such
+ * request at a time. A poll has no timer, so it rests whenever the page draws nothing.
  * @template Answer
  */
 export class Poll {
@@ -23,8 +18,9 @@ export class Poll {
 	#source = "";
 	/** @type {AbortController | undefined} */
 	#running;
-	#endedAt = 0;
-	#took = 0;
+	/** When the latest request began, and when that of the answer did. */
+	#startedAt = 0;
+	#askedAt = 0;
 
 	/** @param {() => void} onResult */
 	constructor(onResult) {
@@ -41,12 +37,18 @@ export class Poll {
 		if (isNew) this.reset();
 		// After a failover, the running request may wait for a node that hangs.
 		const source = `${feed.overview?.node} ${feed.overview?.started}`;
-		const pause = Math.max(shortestPause, Math.min(slowdown * this.#took, longestPause));
-		const isDue = !this.#running && performance.now() - this.#endedAt >= pause;
+		const hasNewerOverview = feed.arrivedAt > this.#startedAt;
+		const isDue = hasNewerOverview && !this.#running && !document.hidden;
 		if (!isNew && !isDue && source === this.#source) return;
 		this.#question = question;
 		this.#source = source;
 		void this.#request(load);
+	}
+
+	/** Returns the age of the answer as the end of a note, or an empty string if the answer is live. */
+	ageNote() {
+		const age = this.answer ? asOf(performance.now() - this.#askedAt) : "";
+		return age && `, ${age}`;
 	}
 
 	/** Forgets the question and its answer. */
@@ -63,15 +65,16 @@ export class Poll {
 		this.#running?.abort();
 		const running = new AbortController();
 		this.#running = running;
-		const start = performance.now();
+		this.#startedAt = performance.now();
 		const [result] = await Promise.allSettled([load(running.signal)]);
 		if (running.signal.aborted) return;
 		this.#running = undefined;
-		this.#endedAt = performance.now();
-		this.#took = this.#endedAt - start;
 		// A paused page takes only the answers that the user has asked for.
 		if (feed.paused && this.answer) return;
-		if (result.status === "fulfilled") this.answer = result.value;
+		if (result.status === "fulfilled") {
+			this.answer = result.value;
+			this.#askedAt = this.#startedAt;
+		}
 		this.problem = result.status === "rejected" ? problemOf(result.reason) : "";
 		this.#onResult();
 	}

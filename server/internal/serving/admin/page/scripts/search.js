@@ -20,17 +20,22 @@ function readForm() {
 	search.isHex = hexBox.checked;
 }
 
-/**
- * Fills the form from the address, and follows what the user enters.
- * @param {() => void} onChange
- */
-export function watchSearch(onChange) {
+function fillForm() {
 	const { order, prefix, isHex } = searchInAddress();
+	form.reset(); // the address may name no order that exists
 	for (const choice of form.querySelectorAll("input")) {
 		if (choice.name === "order" && choice.value === order) choice.checked = true;
 	}
 	prefixField.value = prefix;
 	hexBox.checked = isHex;
+}
+
+/**
+ * Fills the form from the address, and follows Back, Forward and what the user enters.
+ * @param {() => void} onChange
+ */
+export function watchSearch(onChange) {
+	fillForm();
 	readForm();
 
 	function changed() {
@@ -46,6 +51,10 @@ export function watchSearch(onChange) {
 	prefixField.addEventListener("input", () => {
 		clearTimeout(typing);
 		typing = setTimeout(changed, typingPause);
+	});
+	addEventListener("popstate", () => {
+		fillForm();
+		changed();
 	});
 	form.addEventListener("change", changed);
 	form.addEventListener("submit", (event) => {

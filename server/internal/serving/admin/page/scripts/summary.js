@@ -3,7 +3,9 @@
 /** @import { HeldKey, Key } from "./answers.js" */
 /** @import { Sighting } from "./lookup.js" */
 import { element, set } from "./dom.js";
+import { nodeTime } from "./feed.js";
 import { count, duration, number, secondsSince, secondsUntil } from "./format.js";
+import { asOf } from "./header.js";
 import { keyNodes, nameOf, shown } from "./text.js";
 
 const narrow = matchMedia("(max-width: 30rem)");
@@ -11,17 +13,22 @@ const narrow = matchMedia("(max-width: 30rem)");
 export class Summary {
 	#count = element("span", "count");
 	#facts = element("span", "facts");
+	#age = element("span", "age");
 	#line = element("span", "line");
 	#drawnLine = "";
 
 	/** @param {Key} key */
 	constructor(key) {
 		this.#line.setAttribute("aria-hidden", "true"); // the unfolded key has the same for screen readers
-		this.element = element("summary", "", element("bdi", "key", ...keyNodes(key)), this.#count, this.#facts, this.#line);
+		const name = element("bdi", "key", ...keyNodes(key));
+		this.element = element("summary", "", name, this.#count, this.#age, this.#facts, this.#line);
 	}
 
 	/** @param {Sighting} sighting */
 	draw({ held, at }) {
+		const age = asOf(nodeTime() - at);
+		set(this.#age, age);
+		this.#age.hidden = !age;
 		if (!held) {
 			set(this.#count, "free");
 			set(this.#facts, "nobody holds this key");

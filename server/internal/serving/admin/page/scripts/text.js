@@ -52,3 +52,8 @@ export const idOf = ({ key, key_hex }) => (key_hex === undefined ? `text ${key}`
 
 /** @param {Client} client */
 export const nameOf = (client) => client.client || client.addr;
+
+/** @param {Client} client */
+export function clientNodes(client) {
+	return client.client && client.addr ? [...shown(client.client), " at ", ...shown(client.addr)] : shown(nameOf(client));
+}
