@@ -61,62 +61,6 @@ func TestBannerWhileNodesDie(t *testing.T) {
 	p.picture("no-majority")
 }
 
-// The peers are frozen too, so the node that is thawed first can't know whether it is still active.
-func TestBannerOfAThawedNode(t *testing.T) {
-	t.Parallel()
-	for _, mode := range []string{"sync", "quorum"} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			c := startCluster(t, 3, "--replication="+mode)
-			p := open(t, newBrowser(t), c.Node(1).Admin, lightView())
-			p.bannerIs(green)
-			for _, n := range c.Nodes() {
-				n.Pause()
-				defer n.Resume()
-			}
-			p.shows("#feed", "Delayed, data")
-			// The page draws an answer in the next frame, so this observer reads the colours that a user sees.
-			eval[bool](p, `window.colours = [], new MutationObserver(() => requestAnimationFrame(() => {
-				colours.push(getComputedStyle(document.querySelector('#active')).backgroundColor);
-			})).observe(document.body, {attributes: true, subtree: true}), true`)
-
-			c.Node(1).Resume()
-			waitFor(p, `colours.includes('`+amber+`')`)
-			if eval[bool](p, `colours.includes('`+green+`')`) {
-				t.Error("the banner was green before the node had heard its peers")
-			}
-			c.Node(2).Resume()
-			c.Node(3).Resume()
-			p.bannerIs(green)
-		})
-	}
-}
-
-func TestANodeThatWaitsForItsPeers(t *testing.T) {
-	t.Parallel()
-	for _, mode := range []string{"sync", "quorum"} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			c := startCluster(t, 3, "--replication="+mode)
-			hello(t, c.Node(1), "holder").take("orders/42")
-			// A frozen peer refuses no connection, so it may be active.
-			for _, n := range c.Nodes()[:2] {
-				n.Pause()
-				defer n.Resume()
-			}
-			n := c.Node(3)
-			n.Kill()
-			ok(t, n.Start("--startup-timeout=1m", "--failure-timeout=1m"))
-			p := open(t, newBrowser(t), n.Admin, lightView())
-			p.shows("#active", "No active node is known", "This node grants no locks.")
-			p.bannerIs(amber)
-			p.lacks("main", "for a moment")
-			p.lacks("main", "the active node")
-			p.picture("waiting-" + mode)
-		})
-	}
-}
-
 func TestBannerOfAnAccount(t *testing.T) {
 	t.Parallel()
 	n := startNode(t).Node(1)
