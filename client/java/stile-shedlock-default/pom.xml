@@ -14,7 +14,7 @@
   <description>The shedlock-core of an application that has no ShedLock of its own.</description>
 
   <properties>
-    <shedlock.version>6.6.1</shedlock.version>
+    <shedlock.version>7.13.0</shedlock.version>
   </properties>
 
   <!-- Maven takes the nearest version of a dependency. This POM puts ours one step further away

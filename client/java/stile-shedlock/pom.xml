@@ -33,7 +33,7 @@
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-test-support</artifactId>
-      <!-- These tests run with any version of shedlock-core. -->
+      <!-- That of the oldest supported ShedLock, so that these tests run with any version of shedlock-core. -->
       <version>6.6.1</version>
       <scope>test</scope>
       <exclusions>
