@@ -5,6 +5,7 @@ package main
 import (
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/relay"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 func balancerOf(t *testing.T, nodes ...*node) string {
@@ -52,6 +54,21 @@ func TestCheckOfOneNode(t *testing.T) {
 	run(t, n.env(), "check", "--tls").want(t, 125, "do not speak TLS")
 	n.kill()
 	run(t, n.env(), "check", "--retry-for", "0s").want(t, 122, "refused", "Is a node running")
+}
+
+func TestCheckNamesADamagedCA(t *testing.T) {
+	t.Parallel()
+	whole, err := os.ReadFile(testca.New(t, "ca").File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cutOff, _, _ := strings.Cut(string(whole), "-----END")
+	name := filepath.Join(t.TempDir(), "ca.pem")
+	err = os.WriteFile(name, []byte("\ufeff"+string(whole)+"# -----BEGIN in a comment\n"+cutOff), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, startNode(t).env(), "check", "--tls-ca", name).want(t, 125, "ca.pem: block 2 is damaged")
 }
 
 func TestCheckFindsReplicasWithoutPeers(t *testing.T) {

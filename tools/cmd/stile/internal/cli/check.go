@@ -76,6 +76,7 @@ func (k *checkCommand) settings(a *app) (*probe.Settings, error) {
 	if credentials.err != nil {
 		return nil, credentials.err
 	}
+	a.warnOfDamagedCA()
 	// With a context that has ended, the client only validates the addresses and the name.
 	ended, cancel := context.WithCancel(a.ctx)
 	cancel()
