@@ -96,5 +96,5 @@ func removeSecret(t *testing.T, mode string) {
 	current.send("K door %d 60", token)
 	current.want("K door %d 60", token)
 	c.neverLogged("a holder has exited")
-	c.nodes[active].waitFor("closing connections whose secret or account was removed")
+	c.nodes[active].waitFor("closing connections whose secret, CA or account was removed")
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/stile-lock/stile/server/internal/system/proxyproto"
 )
 
-// serveHTTP serves locks over HTTP until stop is called. Its error goes to s.failed.
-func (s *Service) serveHTTP(probes *admin.Server, l net.Listener) (stop func(context.Context) error) {
+// serveHTTP serves locks over HTTP until the server is shut down. Its error goes to s.failed.
+func (s *Service) serveHTTP(probes *admin.Server, l net.Listener) *httplocks.Server {
 	cfg := s.cfg
 	srv := httplocks.New(httplocks.Config{
 		Node: s.node.Gateway(s.loop.Mesh().DialAsClient), Unready: unreadyOf(probes, s.node),
 		MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: s.log,
-		ProxyProtocol: cfg.ProxyProtocol,
+		ProxyProtocol: cfg.ProxyProtocol, HasRemovedCA: cfg.TLS.HasRemovedCA,
 	})
 	if cfg.ProxyProtocol {
 		l = proxyproto.Follow(l)
@@ -32,7 +32,14 @@ func (s *Service) serveHTTP(probes *admin.Server, l net.Listener) (stop func(con
 		secure = cfg.TLS.Server()
 	}
 	go func() { s.failed <- srv.Serve(l, secure) }()
-	return srv.Shutdown
+	return srv
+}
+
+func (s *Service) stopHTTP(ctx context.Context) error {
+	if s.http == nil {
+		return nil
+	}
+	return s.http.Shutdown(ctx)
 }
 
 // unreadyOf gives the HTTP port the readiness of the admin port.

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"net"
@@ -105,7 +104,7 @@ func startOn(t *testing.T, cfg *config.Config, l net.Listener, log slog.Handler)
 // startWithClock starts a node that has its own wall clock, and no ports. Kill ends the node.
 func startWithClock(t *testing.T, cfg *config.Config, store *fencing.Store, wall func() time.Time) *Service {
 	t.Helper()
-	s := &Service{cfg: cfg, log: slog.New(slog.DiscardHandler), stopHTTP: func(context.Context) error { return nil }}
+	s := &Service{cfg: cfg, log: slog.New(slog.DiscardHandler)}
 	lc := clusterloop.Config{Config: cfg, MaxVersion: maxVersion(cfg), Addr: new(net.TCPAddr), Store: store, Wall: wall, Log: s.log}
 	err := s.startWithFiles(lc, 0)
 	if err != nil {

@@ -54,6 +54,9 @@ func (s *Service) report(all []config.Reloaded, why string) {
 		return
 	}
 	s.node.CloseRevoked() // first, so that an operator can rely on the lines of the log
+	if s.http != nil {
+		s.http.CloseRevoked()
+	}
 	failed := slices.Clone(s.lastReload())
 	for _, r := range all {
 		failed = slices.DeleteFunc(failed, func(f admin.FailedReload) bool { return f.Setting == r.What })

@@ -28,6 +28,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/peers/clusterloop"
 	"github.com/stile-lock/stile/server/internal/serving/admin"
 	"github.com/stile-lock/stile/server/internal/serving/forward"
+	"github.com/stile-lock/stile/server/internal/serving/httplocks"
 	"github.com/stile-lock/stile/server/internal/serving/node"
 	"github.com/stile-lock/stile/server/internal/settings/config"
 	"github.com/stile-lock/stile/server/internal/storage/fencing"
@@ -58,8 +59,8 @@ type Service struct {
 	forwarder *forward.Server
 	logStatus func() *raftlog.Status // nil outside quorum mode
 	history   node.History
-	stopHTTP  func(context.Context) error
-	forward   net.Listener // of --listen-forward; nil: there is none
+	http      *httplocks.Server // nil: there is none
+	forward   net.Listener      // of --listen-forward; nil: there is none
 	closers   []func()
 
 	failed        chan error // has room for all senders
@@ -69,10 +70,7 @@ type Service struct {
 
 // Start starts a node. One without peers serves when Start returns.
 func Start(cfg *config.Config, host Host) (*Service, error) {
-	s := &Service{
-		cfg: cfg, log: host.Log, failed: make(chan error, 4), reloads: make(chan struct{}, 1),
-		stopHTTP: func(context.Context) error { return nil },
-	}
+	s := &Service{cfg: cfg, log: host.Log, failed: make(chan error, 4), reloads: make(chan struct{}, 1)}
 	if err := s.start(host); err != nil {
 		s.Close()
 		return nil, err
@@ -144,7 +142,7 @@ func (s *Service) start(host Host) error {
 		go func() { s.failed <- srv.Serve(adminPort, https) }()
 	}
 	if httpPort != nil {
-		s.stopHTTP = s.serveHTTP(srv, httpPort)
+		s.http = s.serveHTTP(srv, httpPort)
 	}
 	if s.forward != nil {
 		go s.forwarder.Serve(s.forward)

@@ -12,6 +12,10 @@ import (
 
 // authorize checks the bearer token, and keeps it for the active node.
 func (c *call) authorize(client net.Addr) *problem {
+	if c.r.TLS != nil && c.isRevoked(c.r.TLS.VerifiedChains) { // CloseRevoked has come before the first request
+		c.w.Header().Set("Connection", "close")
+		return problemOf(protocol.CodeUnauthorized, "the CA of the caller's certificate was removed: connect with a certificate from a CA in the node's --tls-client-ca")
+	}
 	if !c.cfg.Node.NeedsSecret() {
 		return nil
 	}

@@ -27,6 +27,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -71,7 +72,7 @@ type Table interface {
 	Ended(key []byte, token uint64) bool
 }
 
-// Config has the settings of a Server. All but TrustedProxies and ProxyProtocol are required.
+// Config has the settings of a Server. All but TrustedProxies, ProxyProtocol and HasRemovedCA are required.
 type Config struct {
 	Node           Backend
 	ProxyProtocol  bool // a connection may begin with a proxy's header
@@ -80,6 +81,8 @@ type Config struct {
 	Unready func() (code protocol.Code, detail string)
 	// Named reports whether a host name is one of this node.
 	Named func(host string) bool
+	// HasRemovedCA reports whether the CA of a verified certificate is no longer trusted.
+	HasRemovedCA func(chains [][]*x509.Certificate) bool
 	// TrustedProxies may name their clients in X-Forwarded-For.
 	TrustedProxies []netip.Prefix
 	Log            *slog.Logger
@@ -110,6 +113,7 @@ type Server struct {
 	pool  *pool
 	stop  context.CancelFunc
 
+	chains   sync.Map     // by net.Conn; see noteState
 	underWay atomic.Int64 // the requests under way that count for MaxConnections
 }
 
@@ -127,7 +131,7 @@ func New(cfg Config) *Server {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
-		ConnState:         s.conns.State,
+		ConnState:         s.noteState,
 		// A proxy names its client only after net/http has asked for the address.
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context { return context.WithValue(ctx, connKey{}, nc) },
 	}

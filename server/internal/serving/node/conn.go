@@ -71,6 +71,7 @@ func (c *conn) serve() {
 	if c.tls != nil && !c.handshake() {
 		return
 	}
+	c.keepChains()
 	c.joinByCertificate()
 	c.limits.Ready(c.n.now())
 	if c.n.cfg.Cluster != nil && c.arrival == direct && c.passToCluster() {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"crypto/x509"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -13,11 +14,12 @@ import (
 
 // identity is who the client of a connection is. The reader sets it, and any goroutine may read it.
 type identity struct {
-	authorized atomic.Bool                      // no secret is needed, or the client has given it
-	account    atomic.Pointer[accounts.Account] // nil: it may do everything, if it is authorized
-	name       atomic.Pointer[string]           // from its hello; nil before
-	secret     atomic.Pointer[[]byte]           // of its last good hello; nil if the node asks for none
-	httpCaller atomic.Pointer[netip.Addr]       // see noteCaller; nil: none
+	authorized atomic.Bool                           // no secret is needed, or the client has given it
+	account    atomic.Pointer[accounts.Account]      // nil: it may do everything, if it is authorized
+	name       atomic.Pointer[string]                // from its hello; nil before
+	secret     atomic.Pointer[[]byte]                // of its last good hello; nil if the node asks for none
+	chains     atomic.Pointer[[][]*x509.Certificate] // as its TLS handshake has verified them; nil before
+	httpCaller atomic.Pointer[netip.Addr]            // see noteCaller; nil: none
 
 	wrongSecrets int // only the reader uses it
 }

@@ -15,7 +15,7 @@ const (
 	revokedFor = lastAnswersWithin + 2*lingerFor
 )
 
-// CloseRevoked closes the connections whose secret was removed, or that would not get their account again.
+// CloseRevoked closes the connections whose secret or CA was removed, or that would not get their account again.
 func (n *Node) CloseRevoked() {
 	closed := 0
 	n.slots.each(func(c *conn) {
@@ -28,12 +28,31 @@ func (n *Node) CloseRevoked() {
 		}
 	})
 	if closed > 0 {
-		n.cfg.Log.Info("closing connections whose secret or account was removed", slog.Int("connections", closed))
+		n.cfg.Log.Info("closing connections whose secret, CA or account was removed", slog.Int("connections", closed))
 	}
+}
+
+// keepChains is called after the handshake, because TLS tells them only once that has ended.
+func (c *conn) keepChains() {
+	if c.tls == nil {
+		return
+	}
+	c.chains.Store(new(c.tls.ConnectionState().VerifiedChains))
+	if c.hasRemovedCA() { // a reload during the handshake has not seen these chains
+		c.revoke()
+	}
+}
+
+func (c *conn) hasRemovedCA() bool {
+	chains := c.chains.Load()
+	return chains != nil && c.n.cfg.TLS.HasRemovedCA(*chains)
 }
 
 // outdated reports whether the connection's secret or certificate no longer gives it the permissions that it has.
 func (c *conn) outdated() bool {
+	if c.hasRemovedCA() {
+		return true
+	}
 	if !c.n.needsSecret() || !c.authorized.Load() {
 		return false
 	}

@@ -50,6 +50,14 @@ type loaded struct {
 	warnings            []string
 	expiries            []Expiry
 	clientCAs, peerCAs  []string
+	clientIssuers       map[issuer]bool
+}
+
+// issuer is what stays the same when the certificate of a CA is renewed.
+type issuer struct{ name, key string }
+
+func issuerOf(c *x509.Certificate) issuer {
+	return issuer{string(c.RawSubject), string(c.RawSubjectPublicKeyInfo)}
 }
 
 // Open loads the files. It returns an error for a certificate that clients or peers would refuse.
@@ -106,6 +114,16 @@ func (c *Certs) Authorities() (ofClients, ofPeers []string) {
 	return l.clientCAs, l.peerCAs
 }
 
+// HasRemovedCA reports whether a client was verified, and none of its chains has a CA that this node still trusts for
+// clients. Expiry doesn't count. c may be nil.
+func (c *Certs) HasRemovedCA(verified [][]*x509.Certificate) bool {
+	if c == nil || len(verified) == 0 {
+		return false
+	}
+	trusted := c.now.Load().clientIssuers
+	return !slices.ContainsFunc(slices.Concat(verified...), func(cert *x509.Certificate) bool { return trusted[issuerOf(cert)] })
+}
+
 // Leaf is this node's own certificate.
 func (c *Certs) Leaf() *x509.Certificate { return c.now.Load().leaf }
 
@@ -137,6 +155,10 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		ca, l.expiries = clients, addFirstExpiry(l.expiries, clientCA, f.ClientCA, all, now)
 		l.clientCAs = rawOf(all)
 		l.peerCAs = l.clientCAs
+		l.clientIssuers = map[issuer]bool{}
+		for _, cert := range all {
+			l.clientIssuers[issuerOf(cert)] = true
+		}
 	}
 	if f.CA != "" {
 		var all []*x509.Certificate
