@@ -43,11 +43,15 @@ func (r rotation) follow(t *testing.T, mode string) *cluster {
 func rotateClusterSecret(t *testing.T, mode string) *cluster {
 	c := newCluster(t, mode, documentedSettings(t))
 	c.setUp()
+	oldSecret, newSecret := c.read(c.clientsFile(clusterSecret)), rand.Text()
 
 	c.follow("security.md", "Rotate the cluster secret", []step{
-		{"Replace the file on all nodes within a minute. Wait until each node logs `changed file reloaded`. " +
-			"After about a minute, `stile status` names a node that you missed.", func() {
-			c.awaitReload("cluster-secret-file", func() { c.giveNodes(clusterSecret, rand.Text()) })
+		{"On every node, put the new secret on the first line of the file, and the old secret on the second line. " +
+			"Wait until each node logs `changed file reloaded` with `accepted=2`.", func() {
+			c.awaitReload("accepted=2", func() { c.giveNodes(clusterSecret, newSecret+"\n"+oldSecret) })
+		}},
+		{"On every node, remove the old secret from the file.", func() {
+			c.awaitReload("accepted=1", func() { c.giveNodes(clusterSecret, newSecret) })
 		}},
 	})
 	return c

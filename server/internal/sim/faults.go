@@ -55,6 +55,7 @@ func init() {
 		{"long-stalls", (*Sim).faultLongStalls},
 		{"packet-loss", (*Sim).faultPacketLoss},
 		{"list", (*Sim).faultList},
+		{shutOutFault, (*Sim).faultShutOut},
 	}
 	faults = slices.Concat(faults, quorumFaults, syncFaults)
 }

@@ -68,6 +68,7 @@ type process struct {
 	durability contract.Durability
 
 	incompatible bool // it can have links only with other incompatible ones
+	shutOut      bool // it has had no link since the notice
 	dead, done   bool
 	stopping     bool
 	told         bool // the member was told to stop

@@ -151,6 +151,9 @@ func (s *Sim) drawFaults() {
 		if i >= firstOfSync && !p.sync {
 			break
 		}
+		if faults[i].name == shutOutFault && !slices.Contains(s.opt.Faults, shutOutFault) {
+			continue
+		}
 		on := most || s.chance(0.3)
 		w := 1 + s.rng.IntN(4)
 		if len(s.opt.Faults) > 0 {

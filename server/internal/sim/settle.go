@@ -40,7 +40,7 @@ func (s *Sim) settle() {
 	for _, n := range s.nodes {
 		n.disk.repair()
 		n.delay = packetDelay{}
-		if n.incompatible = false; n.proc != nil && n.proc.incompatible {
+		if n.incompatible = false; n.proc != nil && (n.proc.incompatible || n.proc.shutOut) {
 			s.crash(n)
 		}
 		if n.proc != nil {

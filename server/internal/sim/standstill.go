@@ -58,7 +58,7 @@ func (s *Sim) checkStandstill() {
 func (s *Sim) mayStandStill() bool {
 	healthy := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.healthy() && !s.mayAwaitPeers(n.proc) })
 	// A node without a table waits for an incompatible peer, and for one that it hears and can't dial.
-	awaited := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.incompatible || s.heardOneWay(n) })
+	awaited := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.proc.incompatible || n.proc.shutOut || s.heardOneWay(n) })
 	// A node that fetches or merges a table waits for the link.
 	slow := slices.ContainsFunc(s.slow, func(until Time) bool { return until > s.now })
 	lossy := slices.ContainsFunc(s.alive(), func(n *node) bool { return n.lossUntil > s.now && n.proc.active() })

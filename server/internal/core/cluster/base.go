@@ -31,6 +31,8 @@ type local struct {
 	beat       uint64 // the number of the last heartbeat
 	metVeteran bool   // a peer has had an epoch file or a table, so the cluster is not new
 
+	shutOut bool // see shutout.go
+
 	stopping      bool
 	stoppingSince Time
 }

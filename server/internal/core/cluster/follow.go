@@ -81,6 +81,10 @@ func (s *standby) applyRules() *promotion {
 		s.withdraw("this node is stopping")
 		return nil
 	}
+	if s.shutOut {
+		s.stayOut()
+		return nil
+	}
 	return s.elect()
 }
 

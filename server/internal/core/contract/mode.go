@@ -35,7 +35,7 @@ const (
 	Serve
 	// Redirect sends clients to the active node.
 	Redirect
-	// Refuse answers no-active, as this node reaches no majority.
+	// Refuse answers no-active, as this node reaches no majority, or is shut out.
 	Refuse
 	// Ending answers stopping, as no other node can take over.
 	Ending

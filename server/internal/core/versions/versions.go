@@ -17,6 +17,9 @@ const (
 	// LongRecords is the version from which the max-lease of a node does not limit the record of a job.
 	LongRecords = 5
 
+	// ShutOut is the version from which a node knows the notice that its cluster secret was removed.
+	ShutOut = 5
+
 	// Newest is the highest version that this release can read and write.
 	Newest = 5
 )

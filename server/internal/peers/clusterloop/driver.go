@@ -27,6 +27,8 @@ type Driver interface {
 
 	// introduce takes the handshake of a connection that this node has dialed.
 	introduce(e transport.Event)
+	// shutOut is called when a peer has shut this node out, before the links end.
+	shutOut(now time.Duration)
 	// overrun is called when contract.Member.Next has reported an overrun of the stream to the peer.
 	overrun(now time.Duration, peer uint8, stream uint64)
 	// activeReaches reports whether the active node is known to have a link with the peer.

@@ -38,6 +38,8 @@ type link struct {
 	failure dialFailure // zero while the link is up
 	// cannotReconnect says why the link that is up could not be dialed again. It is empty if nothing is known.
 	cannotReconnect string
+	// notShutOut says why the link is still up although its secret was removed. It is empty for any other link.
+	notShutOut string
 
 	log ratelog.Line
 }
@@ -65,6 +67,7 @@ func (l *Loop) newMesh() *transport.Mesh {
 	if l.mutualTLS() {
 		cfg.Host = l.hostOf
 	}
+	cfg.Listed, cfg.Needed = l.neededToShutOut()
 	l.rememberAddresses(&cfg)
 	return transport.New(cfg, l.linkEvent)
 }
@@ -155,6 +158,10 @@ func (l *Loop) linkChanged(e transport.Event) {
 		l.post(func(now time.Duration) { l.dialSucceeded(now, e) })
 	case transport.Rechecked:
 		l.post(func(time.Duration) { l.rechecked(e) })
+	case transport.Outdated:
+		l.post(func(time.Duration) { l.outdated(e) })
+	case transport.ShutOut:
+		l.post(func(now time.Duration) { l.shutOut(now, e.Peer) })
 	case transport.InUp:
 		l.links.dialed.Store(true)
 		l.post(func(now time.Duration) {
@@ -187,7 +194,7 @@ func (l *Loop) dialSucceeded(now time.Duration, e transport.Event) {
 		l.noteDialFailure(transport.Event{Peer: id, Incompatible: true, Err: &peererr.Error{ID: id, Addr: l.member.Addr(id), Err: err}})
 		return
 	}
-	link.failure, link.cannotReconnect = dialFailure{}, ""
+	link.failure, link.cannotReconnect, link.notShutOut = dialFailure{}, "", ""
 	l.compareSettings(id, e.Settings)
 }
 

@@ -42,6 +42,7 @@ func (d *Priority) passOn()                { d.loop.node.SetSplit(d.member.MayBe
 func (d *Priority) problems() []string     { return nil }
 
 func (d *Priority) introduce(e transport.Event)   { d.member.IntroduceStanding(e.Peer, e.Stores) }
+func (d *Priority) shutOut(now time.Duration)     { d.member.ShutOut(now) }
 func (d *Priority) activeReaches(peer uint8) bool { return d.member.ActiveReaches(peer) }
 
 func (d *Priority) overrun(now time.Duration, peer uint8, stream uint64) {

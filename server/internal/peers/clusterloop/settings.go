@@ -60,6 +60,7 @@ func sharedSettings(c *config.Config) []setting {
 		{"the number of secrets in --read-secret-file", len(c.ReadSecrets.All())},
 		{"the checksum of the CAs in --tls-client-ca", checksum(clientCAs)},
 		{"the checksum of the CAs in --tls-ca", checksum(peerCAs)},
+		{"the number of secrets in --cluster-secret-file", len(c.ClusterSecret.All())},
 	}
 }
 
@@ -119,7 +120,7 @@ func (l *Loop) rechecked(e transport.Event) {
 		}
 		return
 	}
-	link.cannotReconnect = ""
+	link.cannotReconnect, link.notShutOut = "", ""
 	if failedBefore {
 		l.logAboutPeer(e.Peer, slog.LevelInfo, "peer accepts new connections again", slog.Int("peer", int(e.Peer)))
 	}

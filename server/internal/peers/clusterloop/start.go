@@ -158,10 +158,7 @@ func (l *Loop) memberConfig() cluster.Config {
 // clientAuth is cluster.Config.Clients. A digest is keyed by a secret and valid for one
 // process only, so it is useless to a node without the secret.
 func clientAuth(accepted *secrets.Set, mutual bool, incarnation uint64, accounts ...byte) (digests [2]uint64) {
-	set := accepted.All()
-	if len(set) == 0 {
-		set = [][]byte{nil}
-	}
+	set := accepted.Keys()
 	for i := range min(len(set), len(digests)) {
 		mac := secrets.NewMAC(set[i])
 		mac.Write(fmt.Appendf(nil, "stile client secret\n%d %t", incarnation, mutual))

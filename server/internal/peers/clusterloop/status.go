@@ -28,6 +28,9 @@ func (l *Loop) status() contract.Status {
 		if p.Reachable && link.cannotReconnect != "" {
 			p.Differs = slices.Concat(p.Differs, []string{link.cannotReconnect})
 		}
+		if p.Reachable && link.notShutOut != "" {
+			p.Differs = slices.Concat(p.Differs, []string{link.notShutOut})
+		}
 		if p.Problem == "" && !p.Reachable {
 			p.Problem, p.Cause = link.failure.why, link.failure.cause
 		}
@@ -42,6 +45,7 @@ func (l *Loop) problems(knownEpoch uint32) []string {
 	if ofAudit != "" {
 		all = append(all, ofAudit)
 	}
+	all = append(all, l.shutOutProblems()...)
 	all = append(all, l.driver.problems()...)
 	return append(all, l.clockProblems(knownEpoch)...)
 }

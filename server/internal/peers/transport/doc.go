@@ -11,6 +11,7 @@
 //   - hostnames.go: name lookups, and the last addresses of the peers
 //   - handshake.go: the handshake below
 //   - recheck.go: repeating the handshake after secrets or certificates have changed
+//   - shutout.go: ending the connections whose secret was removed
 //   - tls.go: the certificates of peers
 //   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection
@@ -31,7 +32,8 @@
 // 16 bytes of the nonce. A proof is the HMAC-SHA256, under the cluster's secret, of a label
 // and of every byte that was sent before it in either direction. The dialer proves first
 // that it has the secret. One that can't learns only a version and a random number. One
-// that can is told the reason if it is rejected.
+// that can is told the reason if it is rejected. An acceptor with two secrets takes a proof under
+// either, and answers under the same. A dialer with two secrets tries one on each connection.
 //
 // The proofs show who opened a connection. They don't protect it afterwards from an
 // attacker who can change data on the way; TLS does.
@@ -55,5 +57,6 @@
 //
 // # Frames
 //
-// A frame is its length (4 bytes) and that many bytes, [MaxFrame] at most.
+// A frame is its length (4 bytes) and that many bytes, [MaxFrame] at most. From cluster version 5 on,
+// the dialer can also send the length 0xffffffff alone: the notice that the acceptor is shut out.
 package transport

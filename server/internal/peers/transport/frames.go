@@ -62,6 +62,10 @@ func (m *Mesh) readFrames(life context.Context, r io.Reader, e Event) error {
 			return err
 		}
 		n := binary.LittleEndian.Uint32(head[:])
+		if n == noticeLength && e.Kind == Message {
+			m.takeNotice(e.Peer)
+			continue
+		}
 		if n > MaxFrame {
 			return fmt.Errorf("the peer announces a frame of %d bytes, the limit is %d", n, MaxFrame)
 		}

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -48,6 +49,8 @@ const (
 
 // errUnproved is the error when the certificate or the secret of one side is wrong.
 var errUnproved = errors.New("handshake failed")
+
+var errSecretRefused = fmt.Errorf("%w: the peer closed the connection: it has another cluster secret (see its log), or it is stopping", errUnproved)
 
 // incompatible is the error of a dial that was answered, but not by a node that this one
 // can work with.
@@ -92,7 +95,8 @@ type dialer struct {
 // greeting is what a node says of itself in the handshake.
 type greeting struct {
 	introduction
-	hello []byte
+	hello  []byte
+	secret []byte // that it has proved to have
 }
 
 func newNonce() (nonce [nonceSize]byte) {
@@ -100,11 +104,9 @@ func newNonce() (nonce [nonceSize]byte) {
 	return nonce
 }
 
-func (m *Mesh) secret() []byte { return bytes.Join(m.cfg.Secret.All(), nil) }
-
 // proof authenticates the transcript: all that was sent so far.
-func (m *Mesh) proof(label string, transcript []byte) []byte {
-	h := secrets.NewMAC(m.secret())
+func proof(secret []byte, label string, transcript []byte) []byte {
+	h := secrets.NewMAC(secret)
 	io.WriteString(h, label)
 	h.Write(transcript)
 	return h.Sum(nil)
@@ -132,7 +134,7 @@ func readText(r io.Reader, transcript []byte) (_, text []byte, err error) {
 }
 
 // dialHandshake is the dialer's side of the handshake. It returns the peer's greeting.
-func (m *Mesh) dialHandshake(nc net.Conn, o *out) (theirs greeting, refused bool, err error) {
+func (m *Mesh) dialHandshake(nc net.Conn, o *out, secret []byte) (theirs greeting, refused bool, err error) {
 	nonce := newNonce()
 	transcript := fmt.Appendf(nil, "N %d %d %d %x %x %x\n", lineVersion, m.cfg.Self, o.peer, m.cfg.Incarnation, handshakeVersion<<offerShift|o.gen, nonce)
 	var challenge [1 + nonceSize]byte
@@ -153,7 +155,7 @@ func (m *Mesh) dialHandshake(nc net.Conn, o *out) (theirs greeting, refused bool
 	case err != nil:
 		return theirs, false, asIncompatible(fmt.Errorf("connected, but the handshake failed: %w", err))
 	}
-	theirs, err = m.proveSecret(nc, o.peer, transcript, challenge)
+	theirs, err = m.proveSecret(nc, o.peer, secret, transcript, challenge)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("%w; %s", m.noAnswer(o.peer), orLargePackets)
 	}
@@ -177,7 +179,7 @@ func (m *Mesh) noAnswer(peer uint8) error {
 }
 
 // proveSecret is the rest of the handshake, once the acceptor has sent its first byte.
-func (m *Mesh) proveSecret(nc net.Conn, peer uint8, transcript []byte, challenge [1 + nonceSize]byte) (theirs greeting, err error) {
+func (m *Mesh) proveSecret(nc net.Conn, peer uint8, secret, transcript []byte, challenge [1 + nonceSize]byte) (theirs greeting, err error) {
 	own, agreed := m.introduction(), challenge[0]
 	switch {
 	case agreed >= ' ':
@@ -201,18 +203,18 @@ func (m *Mesh) proveSecret(nc net.Conn, peer uint8, transcript []byte, challenge
 	start := len(transcript)
 	transcript = appendText(transcript, own.encode())
 	transcript = appendText(transcript, hello)
-	transcript = append(transcript, m.proof(dialerLabel, transcript)...)
+	transcript = append(transcript, proof(secret, dialerLabel, transcript)...)
 	var verdict [1]byte
 	if _, err = nc.Write(transcript[start:]); err == nil {
 		_, err = io.ReadFull(nc, verdict[:])
 	}
 	if wasClosed(err) {
-		return theirs, incompatible{fmt.Errorf("%w: the peer closed the connection: it has another cluster secret (see its log), or it is stopping", errUnproved)}
+		return theirs, incompatible{errSecretRefused}
 	} else if err != nil {
 		return theirs, asIncompatible(err)
 	}
 	transcript = append(transcript, verdict[:]...)
-	theirs, err = m.readGreeting(nc, acceptorLabel, &transcript)
+	theirs, err = readGreeting(nc, [][]byte{secret}, acceptorLabel, &transcript)
 	if err != nil {
 		return greeting{}, asIncompatible(err)
 	}
@@ -225,9 +227,9 @@ func (m *Mesh) proveSecret(nc net.Conn, peer uint8, transcript []byte, challenge
 	return theirs, nil
 }
 
-// readGreeting reads an introduction, a hello or a reason, and their proof. It appends
+// readGreeting reads an introduction, a hello or a reason, and their proof under one of the keys. It appends
 // all that to the transcript.
-func (m *Mesh) readGreeting(r io.Reader, label string, transcript *[]byte) (g greeting, err error) {
+func readGreeting(r io.Reader, keys [][]byte, label string, transcript *[]byte) (g greeting, err error) {
 	var text []byte
 	if *transcript, text, err = readText(r, *transcript); err != nil {
 		return g, err
@@ -235,14 +237,16 @@ func (m *Mesh) readGreeting(r io.Reader, label string, transcript *[]byte) (g gr
 	if *transcript, g.hello, err = readText(r, *transcript); err != nil {
 		return g, err
 	}
-	var proof [proofSize]byte
-	if _, err := io.ReadFull(r, proof[:]); err != nil {
+	var got [proofSize]byte
+	if _, err := io.ReadFull(r, got[:]); err != nil {
 		return g, err
 	}
-	if !hmac.Equal(proof[:], m.proof(label, *transcript)) {
+	i := slices.IndexFunc(keys, func(key []byte) bool { return hmac.Equal(got[:], proof(key, label, *transcript)) })
+	if i < 0 {
 		return g, errWrongProof
 	}
-	*transcript = append(*transcript, proof[:]...)
+	g.secret = keys[i]
+	*transcript = append(*transcript, got[:]...)
 	g.introduction, err = parseIntroduction(text)
 	return g, err
 }
@@ -275,7 +279,7 @@ func (m *Mesh) acceptHandshake(c *in) error {
 		return fmt.Errorf("the dialer uses version %d of the protocol between nodes, this node %d", theirs, lineVersion)
 	}
 
-	from.greeting, err = m.readGreeting(c.r, dialerLabel, &transcript)
+	from.greeting, err = readGreeting(c.r, m.secretsFor(from.id), dialerLabel, &transcript)
 	if errors.Is(err, errWrongProof) {
 		m.wrongSecret.Log(m.cfg.Log, slog.LevelWarn, "peer rejected", slog.String("error", "it does not have this node's cluster secret: set the same --cluster-secret-file on all nodes"),
 			slog.String("remote", Remote(c.nc)), slog.Int("peer", int(from.id)))
@@ -295,7 +299,7 @@ func (m *Mesh) acceptHandshake(c *in) error {
 	transcript = append(transcript, byte(verdict))
 	transcript = appendText(transcript, m.introduction().encode())
 	transcript = appendText(transcript, text)
-	transcript = append(transcript, m.proof(acceptorLabel, transcript)...)
+	transcript = append(transcript, proof(from.secret, acceptorLabel, transcript)...)
 	if _, err := c.nc.Write(transcript[start:]); err != nil {
 		return err
 	}
@@ -304,7 +308,7 @@ func (m *Mesh) acceptHandshake(c *in) error {
 			slog.String("remote", Remote(c.nc)), slog.Int("peer", int(from.id)))
 		return errors.New(string(text))
 	}
-	c.from = from
+	c.from, c.basis = from, basis{secret: from.secret}
 	return nil
 }
 

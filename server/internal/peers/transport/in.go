@@ -22,7 +22,9 @@ type in struct {
 	cut  context.CancelCauseFunc
 	done chan struct{} // closed after its last event
 
-	from dialer // after the handshake
+	// After the handshake.
+	from  dialer
+	basis basis
 }
 
 // readSize is the size of the read buffer: one read can return many small frames.

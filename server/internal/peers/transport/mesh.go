@@ -49,7 +49,12 @@ type Config struct {
 	Incarnation uint64 // random number of this process
 
 	List   string       // the list of peers, for the reason that a rejected node gets
-	Secret *secrets.Set // the one of the cluster; if empty, only certificates tell nodes from others
+	Secret *secrets.Set // those of the cluster; if empty, only certificates tell nodes from others
+
+	// Listed has the ids in the list of peers. This node shuts a peer out only if Needed of those nodes, itself
+	// included, have one of its secrets.
+	Listed []uint8
+	Needed int
 
 	// TLS, if not nil, returns the settings to dial a host with. Accepted connections come
 	// with their TLS.
@@ -110,6 +115,8 @@ const (
 	Message                         // Payload is a message from the peer's Send
 	Data                            // Payload is a frame from the peer's Config.Next
 	Rechecked                       // the peer has answered a handshake after [Mesh.Recheck]; if that has failed, Err says why
+	Outdated                        // the secret of the peer's link was removed: the peer is being shut out, or else Err says why it is not yet
+	ShutOut                         // the peer has shut this node out: all connections end next
 )
 
 func (k EventKind) String() string {
@@ -130,6 +137,10 @@ func (k EventKind) String() string {
 		return "data"
 	case Rechecked:
 		return "rechecked"
+	case Outdated:
+		return "outdated"
+	case ShutOut:
+		return "shut out"
 	}
 	return "unknown"
 }
@@ -176,6 +187,7 @@ type Mesh struct {
 	writeTimeout time.Duration
 	recheckAfter time.Duration
 	recheckAgain time.Duration
+	shutOutAfter time.Duration
 	dial         func(ctx context.Context, addr string) (net.Conn, error)
 	lookUp       func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
@@ -197,7 +209,10 @@ type Mesh struct {
 	names      map[string]*name // by the host:port of a peer
 	handshakes []*in            // unfinished ones, the oldest first
 
-	banned sync.Map // incarnations
+	watchesSecrets bool // since the first Recheck
+
+	notice atomic.Pointer[notice] // nil unless this node is shut out; it is set with mu held
+	banned sync.Map               // incarnations
 
 	wrongSecret, rejected ratelog.Line
 }
@@ -218,7 +233,7 @@ var (
 // a connection comes before the first one of its successor.
 func New(cfg Config, event func(Event)) *Mesh {
 	m := &Mesh{cfg: cfg, event: event, writeTimeout: writeTimeout, outs: map[uint8]*out{}, ins: map[uint8]*in{}}
-	m.recheckAfter, m.recheckAgain = recheckAfter, recheckAgain
+	m.recheckAfter, m.recheckAgain, m.shutOutAfter = recheckAfter, recheckAgain, shutOutAfter
 	m.names, m.lookUp = map[string]*name{}, net.DefaultResolver.LookupNetIP
 	if m.dial = cfg.Dial; m.dial == nil {
 		m.dial = m.dialTCP

@@ -29,6 +29,11 @@ type out struct {
 	done   chan struct{}   // closed after the last event of this one
 	over   bool            // the next one may be dialed; guarded by Mesh.mu
 
+	// Mesh.mu guards these too.
+	basis  basis
+	speaks int       // the highest cluster version that the peer allows
+	toldAt time.Time // when the peer was sent the notice that it is shut out
+
 	wake    chan struct{} // the queue may have messages
 	recheck chan struct{} // see Mesh.Recheck
 
@@ -87,11 +92,15 @@ func (m *Mesh) Send(peer uint8, payload []byte) bool {
 		m.endOut(o, err)
 		return false
 	}
+	o.wakeWriter()
+	return true
+}
+
+func (o *out) wakeWriter() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
-	return true
 }
 
 func (o *out) enqueue(payload []byte) error {
@@ -141,7 +150,9 @@ func (m *Mesh) runOut(o *out) {
 	}
 	stop := context.AfterFunc(o.life, func() { m.hangUp(nc) })
 	defer stop()
+	m.noteProof(o, theirs.secret)
 	m.mu.Lock()
+	o.speaks = theirs.speaks
 	if !o.over {
 		m.up[o.peer].Store(o)
 	}
@@ -191,9 +202,15 @@ func (o *out) write(nc net.Conn, timeout time.Duration) error {
 // ended right after its kernel accepted the connection. But a network fault may also have
 // reset the connection to a running node. So it tries again: if the process has ended, the
 // second connection is refused.
+//
+// A handshake proves one secret, so a peer that refuses the first secret is dialed again with the second.
 func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err error) {
 	if o.addr == "" {
 		return nil, greeting{}, false, fmt.Errorf("the address of node %d is not known", o.peer)
+	}
+	keys := m.secretsFor(o.peer)
+	if len(keys) == 0 {
+		return nil, greeting{}, false, &peererr.Error{ID: o.peer, Addr: o.addr, Err: incompatible{errShutOut}}
 	}
 	r, err := m.findRoute(o.life, o.addr)
 	if err != nil {
@@ -201,9 +218,14 @@ func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err 
 	}
 	ctx, cancel := context.WithTimeout(o.life, m.cfg.HandshakeTimeout)
 	defer cancel()
-	nc, theirs, refused, err = m.try(ctx, o, r)
-	if errors.Is(err, errNoAnswer) {
-		nc, theirs, refused, err = m.try(ctx, o, r)
+	for _, secret := range keys {
+		nc, theirs, refused, err = m.try(ctx, o, r, secret)
+		if errors.Is(err, errNoAnswer) {
+			nc, theirs, refused, err = m.try(ctx, o, r, secret)
+		}
+		if !errors.Is(err, errSecretRefused) {
+			break
+		}
 	}
 	if err != nil && r.lookupErr != nil {
 		// Neither a refusal nor an answer at that address says anything about the peer.
@@ -216,7 +238,7 @@ func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err 
 // errNoAnswer is the end of a connection on which the peer sent nothing.
 var errNoAnswer = errors.New("the peer closed the connection without an answer")
 
-func (m *Mesh) try(ctx context.Context, o *out, r route) (nc net.Conn, theirs greeting, refused bool, err error) {
+func (m *Mesh) try(ctx context.Context, o *out, r route, secret []byte) (nc net.Conn, theirs greeting, refused bool, err error) {
 	addr := o.addr
 	nc, reached, err := m.dialRoute(ctx, r)
 	if err != nil {
@@ -241,7 +263,7 @@ func (m *Mesh) try(ctx context.Context, o *out, r route) (nc net.Conn, theirs gr
 		}
 	}
 	if err == nil {
-		theirs, refused, err = m.dialHandshake(nc, o)
+		theirs, refused, err = m.dialHandshake(nc, o, secret)
 	}
 	if !stop() || err != nil {
 		reset(nc)

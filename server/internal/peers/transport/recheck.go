@@ -13,12 +13,16 @@ const (
 	recheckAgain = 2 * time.Second
 )
 
-// Recheck tells the mesh that this node's secrets or certificates have changed. Open connections don't depend on
-// them, so a peer that has missed the change would go unnoticed until a connection has to be dialed again. The mesh
-// therefore repeats the handshake with each connected peer, until that handshake succeeds.
+// Recheck tells the mesh that this node's secrets or certificates have changed. The mesh repeats the handshake
+// with each connected peer, until that handshake succeeds. So a peer that has missed the change is noticed, and a peer
+// that has the new secret keeps its connections.
 func (m *Mesh) Recheck() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !m.watchesSecrets && !m.closed {
+		m.watchesSecrets = true
+		m.all.Go(m.watchSecrets)
+	}
 	for _, o := range m.outs {
 		select {
 		case o.recheck <- struct{}{}:
@@ -58,6 +62,7 @@ func (m *Mesh) recheckOnce(o *out) bool {
 	nc, theirs, _, err := m.connect(&out{peer: o.peer, addr: o.addr, life: o.life})
 	if err == nil {
 		reset(nc)
+		m.noteProof(o, theirs.secret)
 	}
 	// An error of the network says nothing about the peer's files.
 	isAnswer := err == nil || errors.As(err, new(incompatible))

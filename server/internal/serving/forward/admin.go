@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"net"
 	"net/netip"
+	"strings"
 )
 
 // DialAdmin opens a tunnel to the admin server of the peer with that address.
@@ -33,24 +34,36 @@ func (s *Server) ListenAdmin() net.Listener {
 }
 
 // Seal encrypts a caller's secret for another node. Nodes without TLS must not show on their network a secret
-// that has reached them over loopback.
+// that has reached them over loopback. The other node may have only one of two cluster secrets, so the text has a part
+// for each.
 func (s *Server) Seal(secret string) string {
-	return hex.EncodeToString(s.cipher().Seal(nil, nil, []byte(secret), nil))
+	var parts []string
+	for _, key := range s.cfg.Secret.Keys() {
+		parts = append(parts, hex.EncodeToString(cipherOf(key).Seal(nil, nil, []byte(secret), nil)))
+	}
+	return strings.Join(parts, ",")
 }
 
 // Unseal undoes Seal.
 func (s *Server) Unseal(sealed string) (secret string, err error) {
-	b, err := hex.DecodeString(sealed)
-	if err != nil {
-		return "", err
+	for part := range strings.SplitSeq(sealed, ",") {
+		b, err := hex.DecodeString(part)
+		if err != nil {
+			return "", err
+		}
+		for _, key := range s.cfg.Secret.Keys() {
+			opened, err := cipherOf(key).Open(nil, nil, b, nil)
+			if err == nil {
+				return string(opened), nil
+			}
+		}
 	}
-	b, err = s.cipher().Open(nil, nil, b, nil)
-	return string(b), err
+	return "", errUnproved
 }
 
-func (s *Server) cipher() cipher.AEAD {
+func cipherOf(key []byte) cipher.AEAD {
 	// Neither call fails with a key of 32 bytes.
-	block, _ := aes.NewCipher(s.proof("stile tunnel secrets\n"))
+	block, _ := aes.NewCipher(proof(key, "stile tunnel secrets\n"))
 	gcm, _ := cipher.NewGCMWithRandomNonce(block)
 	return gcm
 }

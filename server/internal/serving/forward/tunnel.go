@@ -66,6 +66,7 @@ var (
 	errTooOld    = errors.New("its release takes no forwarded connections: upgrade that node")
 	errNotActive = errors.New("it does not serve at the moment")
 	errNoAdmin   = errors.New("it runs with --admin=off")
+	errClosed    = errors.New("it has closed the connection, see its log")
 	errUnproved  = errors.New("the two nodes don't know each other: set the same --cluster-secret-file on all nodes")
 )
 
@@ -103,8 +104,8 @@ func plain(addr net.Addr) string {
 	return proxyproto.Plain(tcp.AddrPort()).String()
 }
 
-func (s *Server) proof(label string, parts ...[]byte) []byte {
-	mac := secrets.NewMAC(bytes.Join(s.cfg.Secret.All(), nil))
+func proof(secret []byte, label string, parts ...[]byte) []byte {
+	mac := secrets.NewMAC(secret)
 	mac.Write(slices.Concat([]byte(label), slices.Concat(parts...)))
 	return mac.Sum(nil)
 }
@@ -120,8 +121,18 @@ func exchange(nc net.Conn, send []byte, size int) ([]byte, error) {
 	return answer, err
 }
 
-// dial opens a tunnel to a node.
-func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.AddrPort) (net.Conn, error) {
+// dial opens a tunnel to a node. A node that refuses the first cluster secret may have the second.
+func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.AddrPort) (nc net.Conn, err error) {
+	for _, secret := range s.cfg.Secret.Keys() {
+		nc, err = s.dialWith(ctx, secret, addr, p, caller)
+		if !errors.Is(err, errClosed) {
+			break
+		}
+	}
+	return nc, err
+}
+
+func (s *Server) dialWith(ctx context.Context, secret []byte, addr string, p purpose, caller netip.AddrPort) (net.Conn, error) {
 	nc, err := s.cfg.Node.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -132,7 +143,7 @@ func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.
 		p = forClient
 	}
 	stop := context.AfterFunc(ctx, func() { reset(tcpOf(nc)) })
-	err = s.dialHandshake(nc, p, caller)
+	err = s.dialHandshake(nc, secret, p, caller)
 	inTime := stop()
 	if !inTime {
 		err = errors.New("it does not answer in time")
@@ -144,7 +155,7 @@ func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.
 	return nc, nil
 }
 
-func (s *Server) dialHandshake(nc net.Conn, p purpose, caller netip.AddrPort) error {
+func (s *Server) dialHandshake(nc net.Conn, secret []byte, p purpose, caller netip.AddrPort) error {
 	line := fmt.Appendf(nil, "%s%d %s %s %s %s\n", linePart, s.cfg.Self, p, proxyproto.Plain(caller), plain(nc.LocalAddr()), rand.Text())
 	challenge, err := exchange(nc, line, 1+nonceSize)
 	if err != nil {
@@ -153,11 +164,11 @@ func (s *Server) dialHandshake(nc net.Conn, p purpose, caller netip.AddrPort) er
 	if challenge[0] != version {
 		return errTooOld
 	}
-	answer, err := exchange(nc, s.proof(dialerLabel, line, challenge), 1+sha256.Size)
+	answer, err := exchange(nc, proof(secret, dialerLabel, line, challenge), 1+sha256.Size)
 	switch {
 	case err != nil:
-		return fmt.Errorf("it has closed the connection, see its log: %w", err)
-	case !hmac.Equal(answer[1:], s.proof(acceptorLabel, line, challenge, answer[:1])):
+		return fmt.Errorf("%w: %w", errClosed, err)
+	case !hmac.Equal(answer[1:], proof(secret, acceptorLabel, line, challenge, answer[:1])):
 		return errUnproved
 	case answer[0] == accepted:
 		return nil
@@ -198,11 +209,13 @@ func (s *Server) acceptHandshake(nc net.Conn, line []byte, stranger bool) (p pur
 		return p, caller, err
 	}
 	challenge := append([]byte{version}, rand.Text()[:nonceSize]...)
-	proof, err := exchange(nc, challenge, sha256.Size)
+	got, err := exchange(nc, challenge, sha256.Size)
 	if err != nil {
 		return p, caller, err
 	}
-	if stranger || tcpOf(nc) == nil || !hmac.Equal(proof, s.proof(dialerLabel, line, challenge)) {
+	keys := s.cfg.Secret.Keys()
+	proved := slices.IndexFunc(keys, func(secret []byte) bool { return hmac.Equal(got, proof(secret, dialerLabel, line, challenge)) })
+	if stranger || tcpOf(nc) == nil || proved < 0 {
 		return p, caller, errUnproved
 	}
 	verdict := []byte{accepted}
@@ -214,6 +227,6 @@ func (s *Server) acceptHandshake(nc net.Conn, line []byte, stranger bool) (p pur
 	case p == forAdmin && s.admin.Load() == nil:
 		verdict[0], refusal = noAdmin, errNoAdmin
 	}
-	_, err = nc.Write(slices.Concat(verdict, s.proof(acceptorLabel, line, challenge, verdict)))
+	_, err = nc.Write(slices.Concat(verdict, proof(keys[proved], acceptorLabel, line, challenge, verdict)))
 	return p, caller, errors.Join(refusal, err)
 }

@@ -2,6 +2,8 @@ package forward
 
 import (
 	"bufio"
+	"bytes"
+	"context"
 	"encoding/hex"
 	"errors"
 	"io"
@@ -23,7 +25,7 @@ type role struct {
 func (r role) Serving() (bool, string) { return r.active, "" }
 
 func server(secret string, active bool) *Server {
-	return New(Config{Node: role{active: active}, Secret: secrets.NewSet([]byte(secret)), Log: slog.New(slog.DiscardHandler)})
+	return New(Config{Node: role{active: active}, Secret: secrets.NewSet(bytes.Fields([]byte(secret))...), Log: slog.New(slog.DiscardHandler)})
 }
 
 func connected(t *testing.T) (near, far net.Conn) {
@@ -52,6 +54,7 @@ func TestHandshake(t *testing.T) {
 		ofDialer, accepted error
 	}{
 		"at the active node":      {server("ours", true), forClient, false, nil, nil},
+		"the second secret":       {server("new ours", true), forClient, false, nil, nil},
 		"at a standby":            {server("ours", false), forClient, false, errNotActive, errNotActive},
 		"without an admin server": {server("ours", true), forAdmin, false, errNoAdmin, errNoAdmin},
 		"another secret":          {server("theirs", true), forClient, false, io.EOF, errUnproved},
@@ -61,7 +64,7 @@ func TestHandshake(t *testing.T) {
 			near, far := connected(t)
 			dialed := make(chan error)
 			go func() {
-				dialed <- server("ours", false).dialHandshake(near, test.purpose, netip.MustParseAddrPort("[fe80::1%a b]:7"))
+				dialed <- server("ours", false).dialHandshake(near, []byte("ours"), test.purpose, netip.MustParseAddrPort("[fe80::1%a b]:7"))
 			}()
 			line, err := bufio.NewReader(far).ReadBytes('\n')
 			if err != nil || !transport.IsFirstLine(line) {
@@ -85,7 +88,7 @@ func TestTheAcceptorNeedsTheSecretToo(t *testing.T) {
 	near, far := connected(t)
 	_, err := far.Write(append([]byte{version}, make([]byte, 100)...))
 	if err == nil {
-		err = server("ours", false).dialHandshake(near, forClient, netip.MustParseAddrPort("192.0.2.1:7"))
+		err = server("ours", false).dialHandshake(near, []byte("ours"), forClient, netip.MustParseAddrPort("192.0.2.1:7"))
 	}
 	if !errors.Is(err, errUnproved) {
 		t.Errorf("got %v", err)
@@ -101,6 +104,40 @@ func TestSeal(t *testing.T) {
 	_, err = server("theirs", true).Unseal(sealed)
 	if err == nil {
 		t.Error("another cluster can read the secret")
+	}
+}
+
+func TestOneCommonSecretUnseals(t *testing.T) {
+	for _, pair := range [][2]string{{"new old", "old"}, {"old", "new old"}} {
+		secret, err := server(pair[1], true).Unseal(server(pair[0], false).Seal("sesame"))
+		if secret != "sesame" || err != nil {
+			t.Errorf("%q: got %q, %v", pair, secret, err)
+		}
+	}
+}
+
+// dialsTo is a node whose dials reach a server.
+type dialsTo struct {
+	Node
+	t        *testing.T
+	acceptor *Server
+}
+
+func (d dialsTo) Dial(context.Context, string) (net.Conn, error) {
+	near, far := connected(d.t)
+	go func() {
+		line, _ := bufio.NewReader(far).ReadBytes('\n')
+		d.acceptor.Accept(far, line, false)
+	}()
+	return near, nil
+}
+
+func TestADialTriesTheSecondSecret(t *testing.T) {
+	dialer := server("new old", false)
+	dialer.cfg.Node = dialsTo{t: t, acceptor: server("old", true)}
+	_, err := dialer.dial(t.Context(), "peer", forClient, netip.MustParseAddrPort("192.0.2.1:7"))
+	if err != nil {
+		t.Error(err)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
@@ -22,19 +23,19 @@ import (
 const callerPrefix = "http-caller/"
 
 func (g gateway) Announcement(caller netip.Addr) []byte {
-	return announcement(g.cfg.ClusterSecret, caller)
+	return announcement(g.cfg.ClusterSecret.Keys()[0], caller)
 }
 
 // announcement returns the word of the ping.
-func announcement(secret *secrets.Set, caller netip.Addr) []byte {
+func announcement(secret []byte, caller netip.Addr) []byte {
 	word := fmt.Appendf(nil, "%s%s/", callerPrefix, caller)
-	mac := secrets.NewMAC(bytes.Join(secret.All(), nil))
+	mac := secrets.NewMAC(secret)
 	mac.Write(word)
 	return hex.AppendEncode(word, mac.Sum(nil))
 }
 
 // parseAnnouncement returns the address in the word of a ping. It reports false unless the proof is right.
-func parseAnnouncement(secret *secrets.Set, word []byte) (caller netip.Addr, ok bool) {
+func parseAnnouncement(accepted *secrets.Set, word []byte) (caller netip.Addr, ok bool) {
 	rest, ok := bytes.CutPrefix(word, []byte(callerPrefix))
 	if !ok {
 		return netip.Addr{}, false
@@ -44,7 +45,7 @@ func parseAnnouncement(secret *secrets.Set, word []byte) (caller netip.Addr, ok 
 	if err != nil || caller.Zone() != "" {
 		return netip.Addr{}, false
 	}
-	return caller, hmac.Equal(word, announcement(secret, caller))
+	return caller, slices.ContainsFunc(accepted.Keys(), func(secret []byte) bool { return hmac.Equal(word, announcement(secret, caller)) })
 }
 
 // noteCaller is called for each ping. The address counts until the next hello or announcement.

@@ -94,7 +94,7 @@ func TestWhatAFrozenClientCosts(t *testing.T) {
 
 func TestHTTPCallersKeepEveryPlace(t *testing.T) {
 	withStallRig(t, func(r *stallRig) {
-		announce := "P " + string(announcement(r.cfg.ClusterSecret, netip.MustParseAddr("192.0.2.7")))
+		announce := "P " + string(announcement(r.cfg.ClusterSecret.Keys()[0], netip.MustParseAddr("192.0.2.7")))
 		for _, line := range acquires(3, "A k 0 30 order-of-2027-01-#") {
 			ours, code := gateway{Node: r.Node}.Local()
 			if code != 0 {

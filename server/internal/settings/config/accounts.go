@@ -131,7 +131,7 @@ func (f *accountFiles) contents(paths []string) []secretContent {
 	all := make([]secretContent, len(files))
 	for i, file := range files {
 		c := &all[i]
-		c.lines, c.err = secretsIn(file, "the file", names[i], 2)
+		c.lines, c.err = secretsIn(file, "the file", names[i])
 		c.warning = publicWarning(file, names[i])
 		target, isLink := linksTo[i]
 		switch {

@@ -94,7 +94,7 @@ type Config struct {
 
 	AdminRequireSecret bool `help:"Require a secret for admin requests over loopback too, except for the health probes. Default: true if clients must authenticate."`
 
-	ClusterSecretFile string `placeholder:"FILE" help:"File with the secret that the nodes use to authenticate each other. All nodes need the same secret."`
+	ClusterSecretFile string `placeholder:"FILE" help:"File with the secret that the nodes use to authenticate each other. All nodes need the same secret. A second line may hold a second secret."`
 
 	LogLevel  string `default:"info" enum:"debug,info,warn,error" help:"Lowest level to log: debug, info, warn or error. Default: ${default}."`
 	LogFormat string `default:"text" enum:"text,json" help:"Format of log lines: text or json. Default: ${default}."`

@@ -568,15 +568,15 @@ func TestBeyondLoopback(t *testing.T) {
 }
 
 func TestSecretFile(t *testing.T) {
-	testSecretFile(t, "--secret-file", 2, func(c *Config) [][]byte { return c.Secrets.All() })
+	testSecretFile(t, "--secret-file", func(c *Config) [][]byte { return c.Secrets.All() })
 }
 
 func TestReadSecretFile(t *testing.T) {
-	testSecretFile(t, "--read-secret-file", 2, func(c *Config) [][]byte { return c.ReadSecrets.All() })
+	testSecretFile(t, "--read-secret-file", func(c *Config) [][]byte { return c.ReadSecrets.All() })
 }
 
 func TestAdminSecretFile(t *testing.T) {
-	testSecretFile(t, "--admin-secret-file", 2, func(c *Config) [][]byte { return c.AdminSecrets.All() })
+	testSecretFile(t, "--admin-secret-file", func(c *Config) [][]byte { return c.AdminSecrets.All() })
 	clean(t)
 	clients := "--secret-file=" + file(t, "for-clients\nnew\n")
 	if c := parse(t, clients); c.AdminSecrets != nil {
@@ -588,11 +588,10 @@ func TestAdminSecretFile(t *testing.T) {
 }
 
 func TestClusterSecretFile(t *testing.T) {
-	testSecretFile(t, "--cluster-secret-file", 1, func(c *Config) [][]byte { return c.ClusterSecret.All() }, "--peers=127.0.0.1:5625")
+	testSecretFile(t, "--cluster-secret-file", func(c *Config) [][]byte { return c.ClusterSecret.All() }, "--peers=127.0.0.1:5625")
 }
 
-// testSecretFile is for a flag whose file may have so many lines.
-func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) [][]byte, more ...string) {
+func testSecretFile(t *testing.T, flag string, secret func(*Config) [][]byte, more ...string) {
 	clean(t)
 	args := func(name string) []string { return append([]string{flag, name}, more...) }
 	long := strings.Repeat("s", protocol.MaxSecret)
@@ -607,6 +606,9 @@ func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) []
 		"open-sesame \n":        "open-sesame",
 		"\xff\xfe":              "\xff\xfe",
 		long + "\n":             long,
+		"open\nsesame\n":        "open,sesame",
+		"open\r\nsesame":        "open,sesame",
+		long + "\n" + long:      long + "," + long,
 	}
 	bad := map[string]string{
 		"": "it is empty", "\n": "it is empty", "\r\n": "it is empty",
@@ -614,13 +616,6 @@ func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) []
 		"tab\tbed":      "line 1 has", "nul\x00": "line 1 has", "del\x7f": "line 1 has", "two\rlines": "line 1 has", "open\nses ame\n": "line 2 has a space",
 		long + "s": "line 1 has 256 bytes", "three\nlines\nsesame\n": "it has 3 lines",
 		"\ufeffopen\n\ufeffsesame\n": "line 2 has", "\xff\xfes\x00e\x00": "saved as UTF-8", "\xfe\xff\x00s\x00e": "saved as UTF-8",
-	}
-	for content, want := range map[string]string{"open\nsesame\n": "open,sesame", "open\r\nsesame": "open,sesame", long + "\n" + long: long + "," + long} {
-		if most == 2 {
-			good[content] = want
-		} else {
-			bad[content] = "it has 2 lines"
-		}
 	}
 	for content, want := range good {
 		if got := parse(t, args(file(t, content))...); lines(secret(got)) != want || len(got.Warnings) > 0 {

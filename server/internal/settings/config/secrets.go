@@ -13,6 +13,9 @@ import (
 	"github.com/stile-lock/stile/server/internal/system/secrets"
 )
 
+// maxSecrets is how many secrets a file can have: the new one and the old one.
+const maxSecrets = 2
+
 // readSecrets reads all secret files.
 func (c *Config) readSecrets() error {
 	for _, s := range c.secretFiles() {
@@ -35,7 +38,6 @@ func (c *Config) readSecrets() error {
 // secretFile is a setting with a secret file.
 type secretFile struct {
 	flag, name string
-	most       int // maximum number of lines
 	set        **secrets.Set
 	optional   bool
 	isKey      bool // of an HMAC
@@ -55,11 +57,10 @@ func (c *Config) readSecretIsOptional() bool { return c.AdminSecretFile != "" ||
 
 func (c *Config) secretFiles() []secretFile {
 	all := []secretFile{
-		{"--secret-file", c.SecretFile, 2, &c.Secrets, false, true},
-		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets, false, false},
-		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.readSecretIsOptional(), false},
-		// One line: nodes prove that they know the secret, without saying which one.
-		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret, false, true},
+		{"--secret-file", c.SecretFile, &c.Secrets, false, true},
+		{"--admin-secret-file", c.AdminSecretFile, &c.AdminSecrets, false, false},
+		{"--read-secret-file", c.ReadSecretFile, &c.ReadSecrets, c.readSecretIsOptional(), false},
+		{"--cluster-secret-file", c.ClusterSecretFile, &c.ClusterSecret, false, true},
 	}
 	return slices.DeleteFunc(all, func(s secretFile) bool { return s.name == "" })
 }
@@ -67,7 +68,7 @@ func (c *Config) secretFiles() []secretFile {
 // read puts the lines of the file in force. There is at least one.
 func (s *secretFile) read(inForce *accounts.Registry) (warning string, err error) {
 	file := userfile.Load(s.name)
-	set, err := secretsIn(file, s.flag, s.name, s.most)
+	set, err := secretsIn(file, s.flag, s.name)
 	if err != nil {
 		return "", err
 	}
@@ -85,22 +86,20 @@ func (s *secretFile) read(inForce *accounts.Registry) (warning string, err error
 }
 
 // secretsIn returns the lines of a secret file, at least one. Its errors begin with the setting.
-func secretsIn(file userfile.File, setting, name string, most int) ([][]byte, error) {
+func secretsIn(file userfile.File, setting, name string) ([][]byte, error) {
 	if file.Err != nil {
 		return nil, Temporary{fmt.Errorf("%s: %w", setting, file.Err)}
 	}
 	if len(file.Raw) == 0 && file.Info.Mode()&os.ModeNamedPipe != 0 {
 		return nil, fmt.Errorf("%s %s is a pipe, which can be read only once: give a file, because the node reloads it", setting, name)
 	}
-	set, wrong := userfile.Secrets(file.Raw, most)
+	set, wrong := userfile.Secrets(file.Raw, maxSecrets)
 	if wrong == nil {
 		return set, nil
 	}
-	want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8", protocol.MaxSecret)
-	if most > 1 {
-		want += ", and optionally a second one, which is accepted too, for changing the secret"
-	}
-	err := fmt.Errorf("%s %s: %s; %s", setting, name, wrong, want)
+	want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters, saved as UTF-8, "+
+		"and optionally a second one, which is accepted too, for changing the secret", protocol.MaxSecret)
+	err := fmt.Errorf("%s %s: %w; %s", setting, name, wrong, want)
 	if len(file.Raw) == 0 {
 		err = Temporary{err} // another program may be writing it
 	}
