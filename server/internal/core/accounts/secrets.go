@@ -145,14 +145,14 @@ func (f *File) loadSecrets(l *List, from Sources) {
 	}
 	kept := f.keepSecrets(earlier, faults)
 	for name, fault := range faults {
-		effect := "has only one of its two secrets"
+		effect, advice := "has only one of its two secrets", ""
 		switch {
 		case len(f.secretsOf[name]) == 0:
 			effect = "has no secret"
 		case kept[name]:
-			effect = "keeps its earlier secrets"
+			effect, advice = "keeps its earlier secrets", ": to revoke them, leave an empty file there for a minute"
 		}
-		f.problems[name] = fmt.Sprintf("the account %s %s until its secret-file is repaired (%s)", name, effect, fault)
+		f.problems[name] = fmt.Sprintf("the account %s %s until its secret-file is repaired (%s)%s", name, effect, fault, advice)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/stile-lock/stile/server/internal/core/accounts"
 	"github.com/stile-lock/stile/server/internal/settings/userfile"
@@ -17,6 +19,9 @@ const (
 	maxAccountSecretFile = 64 << 10
 	// maxUnsettled is after how many checks a secret file counts although it changes all the time.
 	maxUnsettled = 3
+	// revokeAfter is how long a secret file must stay empty to revoke its secrets. A program that replaces
+	// the secret may empty the file first.
+	revokeAfter = time.Minute
 )
 
 // accountFiles loads the accounts file and the secret files that it names. Teams write their own
@@ -33,6 +38,22 @@ type accountSecret struct {
 	secretContent                   // as it was last taken
 	seen          [sha256.Size]byte // digest at the latest check
 	unsettled     int               // checks in a row that found other content
+	emptySince    time.Time         // zero unless the latest check found the file empty
+	revoked       bool              // the file has stayed empty for revokeAfter
+}
+
+// noteEmpty takes the content at a check, and reports whether that revokes the secrets now.
+func (s *accountSecret) noteEmpty(content secretContent, now time.Time) bool {
+	switch {
+	case !errors.Is(content.err, userfile.ErrEmpty):
+		s.emptySince = time.Time{}
+	case s.emptySince.IsZero():
+		s.emptySince = now
+	case !s.revoked && now.Sub(s.emptySince) >= revokeAfter:
+		s.revoked = true
+		return true
+	}
+	return false
 }
 
 // secretContent is the result of reading a secret file.
@@ -112,6 +133,8 @@ func (f *accountFiles) readSecrets(atOnce bool) (changed bool) {
 			s.unsettled++
 		}
 		s.seen = seen
+		revokes := s.noteEmpty(content, time.Now())
+		changed = changed || revokes
 		now[paths[i]] = s
 	}
 	f.secrets = now
@@ -155,6 +178,9 @@ func (f *accountFiles) putInForce() Reloaded {
 		Earlier: c.Accounts,
 		Secrets: func(path string) ([][]byte, error) {
 			s := f.secrets[path]
+			if s.revoked {
+				return nil, nil
+			}
 			if s.warning != "" && len(r.Warnings) == 0 { // there may be a thousand
 				r.Warnings = append(r.Warnings, s.warning)
 			}
@@ -165,8 +191,18 @@ func (f *accountFiles) putInForce() Reloaded {
 	if c.Accounts.Problem() != "" {
 		r.Warnings = append(r.Warnings, c.Accounts.Problem())
 	}
+	r.Warnings = append(r.Warnings, f.revocationWarnings()...)
 	r.Accepted, r.TwoSecrets = file.Secrets()
 	return r
+}
+
+// revocationWarnings names the files whose accounts have no secret on purpose, which is no problem for the status.
+func (f *accountFiles) revocationWarnings() []string {
+	paths := slices.DeleteFunc(slices.Clone(f.list.SecretFiles()), func(path string) bool { return !f.secrets[path].revoked })
+	if len(paths) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the accounts with these secret files have no secret, because the files have stayed empty: %.1000s", strings.Join(paths, ", "))}
 }
 
 // settingWith returns the flag whose file has this secret, or "".

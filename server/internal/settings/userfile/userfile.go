@@ -13,6 +13,9 @@ import (
 // byteOrderMark is what some editors put at the beginning of a UTF-8 file.
 var byteOrderMark = []byte("\ufeff")
 
+// ErrEmpty says that a secret file has only blank lines, or none.
+var ErrEmpty = errors.New("it is empty")
+
 // Secrets returns the secrets of a file, one for each line that is not blank. Its errors don't
 // quote the text.
 func Secrets(raw []byte, most int) (set [][]byte, err error) {
@@ -29,7 +32,7 @@ func Secrets(raw []byte, most int) (set [][]byte, err error) {
 	}
 	switch {
 	case len(set) == 0:
-		return nil, errors.New("it is empty")
+		return nil, ErrEmpty
 	case len(set) > most:
 		return nil, fmt.Errorf("it has %d lines", len(set))
 	}
