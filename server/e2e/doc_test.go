@@ -33,6 +33,7 @@
 //   - log_test.go: a log that nobody reads
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP
 //   - forgotten_test.go: a node that has missed a change of a setting or a file
+//   - removedca_test.go: the connections of clients whose CA was removed
 //   - fips_test.go: a node with GODEBUG=fips140=only
 //   - hostile_test.go: random and mutated input, and no descriptors left
 //   - vanish_test.go: a machine that vanishes without a word

@@ -17,6 +17,7 @@
 //   - admission.go, accounts.go: limits and handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, syncfaults.go, quorumfaults.go: what goes wrong
+//   - shutout.go: a node whose cluster secret is removed, in the runs that name this fault
 //   - lists.go: an operator who changes the list of peers, and slips
 //   - sickness.go: faults that last, such as repeated stalls and lost packets
 //   - start.go, clock.go: a network that comes up late, and a clock that is slow at the start

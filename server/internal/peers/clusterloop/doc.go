@@ -17,6 +17,7 @@
 //   - quorum.go: the driver of package quorum
 //   - links.go: the events of the links with the peers
 //   - settings.go: the settings that are compared in a handshake, and a handshake that fails after a reload
+//   - shutout.go: how many nodes can shut another out, and what operators are told of it
 //   - peeraddresses.go: the file with the peers' last IP addresses
 //   - epochs.go: storing epochs, and using their tokens
 //   - wallclock.go: the clock that epochs come from

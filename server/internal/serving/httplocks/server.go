@@ -5,6 +5,7 @@
 //   - server.go: the routes and their limits
 //   - caller.go: where a request comes from, and whether its caller is still there
 //   - origin.go, auth.go: whether it is served: not for web pages, and only with a secret or a certificate
+//   - revoke.go: closing the connections whose CA was removed
 //   - params.go, body.go: read the parameters of a request
 //   - locks.go, acquire.go: what each method does
 //   - idempotency.go: what the header Idempotency-Key stands for
