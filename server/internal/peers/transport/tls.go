@@ -77,7 +77,7 @@ func (m *Mesh) checkCertificate(from dialer, nc net.Conn) error {
 	}
 	host, ok := m.cfg.Host(from.id)
 	if !ok {
-		if len(m.cfg.Secret.All()) > 0 {
+		if len(from.secret) > 0 {
 			return nil // it has proved that it has the secret
 		}
 		return fmt.Errorf("node %d is not in the list of node %d, and there is no cluster secret: add it to the lists of the other nodes first", from.id, m.cfg.Self)
