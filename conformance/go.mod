@@ -10,7 +10,7 @@ require (
 	github.com/cucumber/messages/go/v34 v34.2.1
 	github.com/google/go-cmp v0.7.0
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
-	github.com/stile-lock/stile/client v0.0.0-20270109173336-6a2c83062e20
+	github.com/stile-lock/stile/client v0.0.0-20270109222509-1143a6ed36ce
 	github.com/stile-lock/stile/features v0.0.0-20270109132820-bb1f3c79315c
 	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 )

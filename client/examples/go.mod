@@ -7,7 +7,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/stile-lock/stile/client v0.0.0-20270109173336-6a2c83062e20
+	github.com/stile-lock/stile/client v0.0.0-20270109222509-1143a6ed36ce
 	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/server v1.0.0
 	go.opentelemetry.io/otel v1.48.0

@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	github.com/stile-lock/stile/client v0.0.0-20270109173336-6a2c83062e20
+	github.com/stile-lock/stile/client v0.0.0-20270109222509-1143a6ed36ce
 	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 )
 

@@ -6,7 +6,7 @@ go 1.27.0
 require (
 	github.com/google/go-cmp v0.7.0
 	github.com/hanwen/go-fuse/v2 v2.12.1
-	github.com/stile-lock/stile/client v0.0.0-20270109173336-6a2c83062e20
+	github.com/stile-lock/stile/client v0.0.0-20270109222509-1143a6ed36ce
 	github.com/stile-lock/stile/conformance v1.0.0
 	github.com/stile-lock/stile/protocol v0.0.0-20270108085736-efff09e23c72
 	github.com/stile-lock/stile/server v1.0.0
