@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -66,7 +67,11 @@ def test_a_time_limit_before_the_work(node: Server, monkeypatch: pytest.MonkeyPa
     with stile.Client(node.addresses, retry_for=60) as rival, handling(time_limit), asyncio.Runner() as runner:
         for limit in limits("_report"):
             try:
-                in_a_thread(limit) if kind is stile.Client else runner.run(in_a_task(limit))
+                context = contextvars.Context()  # the scopes of earlier locks would shift the points
+                if kind is stile.Client:
+                    context.run(in_a_thread, limit)
+                else:
+                    runner.run(in_a_task(limit), context=context)
             except (TimeoutError, Reached) as error:
                 kept.append(error)
             finally:

@@ -26,7 +26,7 @@ var clientSources = []clientSource{
 		declared: []string{`^ *(?:class|def|async def) (\w+)`, `^ +(\w+): `, `^ +self\.(\w+)(?::.*)? = `},
 		errors:   []string{`^class ([A-Z]\w*)\((?:Exception|\w*Error|NotHeld|NotGranted|LeaseLost|Refused)\)`},
 		standard: []string{"TypeError", "ValueError"},
-		private:  []string{"Unfinished"},
+		private:  []string{"HeldByOwnTransaction", "Unfinished"},
 	},
 	{
 		language: "Go",
