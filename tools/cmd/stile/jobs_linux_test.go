@@ -99,6 +99,10 @@ func leftoverRows() map[string]row {
 		"leftover/busy-past-grace":   {flags: "--grace 2s", job: staysBusy, gone: "leftover", status: cutOff, last: steps{tookAtLeast(2 * time.Second)}},
 		"leftover/busy-and-chosen":   {flags: "--grace 10m --leftover end", job: staysBusy, gone: "leftover"},
 		"leftover/busy-and-stopped":  {flags: "--grace 10m", job: staysBusy + "wait", how: steps{send("stile", syscall.SIGINT)}, gone: "leftover", status: 130},
+		"leftover/busy-and-stopped-late": {
+			flags: "--grace 10m", job: "echo $$ >command.pid; " + staysBusy,
+			how: steps{ended("command"), nothingComes, send("stile", syscall.SIGTERM)}, gone: "leftover", status: cutOff,
+		},
 		"leftover/busy-under-lead": {
 			stile: "lead $KEY", flags: "--grace 10m", job: "[ -e leftover.pid ] && exec sh work second\n" + staysBusy,
 			how: steps{running("second"), term}, gone: "leftover",

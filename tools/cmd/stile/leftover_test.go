@@ -21,6 +21,7 @@ func TestEndingBackgroundWorkIsAFailureUnlessItIsChosen(t *testing.T) {
 		job("awaited", "-c", "sleep 0.1 & wait").want(t, 0)
 	}
 	run(t, env, "holder", "once/default").want(t, 0, "once until=")
+	run(t, env, "once", "once/told", "--every", "1h", "-c", "sleep 60 &").want(t, 125, "the run counts as done")
 	run(t, env, "lock", "lock/default", "--no-wait", "true").want(t, 0)
 }
 

@@ -138,7 +138,11 @@ func (k *onceCommand) Run(a *app) error {
 	case err != nil:
 		a.warn("the command is done and its period is over, but the lock could not be released: %v", err)
 	}
-	return a.checkLeftovers(out)
+	err = a.checkLeftovers(out)
+	if err != nil {
+		a.warn("the run counts as done, because the command has succeeded. To repeat it in this period, end its record with `stile release` and the token that `stile keys` shows")
+	}
+	return err
 }
 
 // longerRecordError is the client's error for the record of a longer period.

@@ -134,7 +134,10 @@ func (r *run) pass(s syscall.Signal, to reach) {
 		return
 	}
 	r.pinJob()
-	r.askedToStop = r.askedToStop || isStop
+	if isStop {
+		r.cutWaitShort()
+		r.askedToStop = true
+	}
 	r.left.skipsDaemons = r.exited
 	if s == syscall.SIGTERM {
 		r.stop.take(r.job)

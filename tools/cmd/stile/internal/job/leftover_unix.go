@@ -130,11 +130,27 @@ func (r *run) settle() bool {
 // reportLeftovers comes before their SIGTERM.
 func (r *run) reportLeftovers(processes []process) {
 	r.out.LeftProcesses = true
+	r.noteEnded(processes)
+	r.o.Warn("the command has ended and left processes behind: %s; sending them SIGTERM, see --leftover", r.job.namesOf(processes))
+}
+
+func (r *run) noteEnded(processes []process) {
 	if !r.askedToStop {
 		r.left.ended = append(r.left.ended, processes...)
 		r.out.EndedProcesses = r.job.namesOf(r.left.ended)
 	}
-	r.o.Warn("the command has ended and left processes behind: %s; sending them SIGTERM, see --leftover", r.job.namesOf(processes))
+}
+
+// cutWaitShort comes before a signal that stops the job. The command can't have seen that signal if it has
+// exited, so its success must not hide the end of the leftovers that Run was waiting for.
+func (r *run) cutWaitShort() {
+	if !r.exited || !r.isPatient() {
+		return
+	}
+	_, others := r.job.splitReaders(r.left.reads)
+	if len(others) > 0 {
+		r.noteEnded(others)
+	}
 }
 
 // namesOf lists processes for the user. It leaves out their arguments, which may have secrets.
@@ -192,7 +208,10 @@ func (r *run) endLeftovers() bool {
 			r.warnOnce("unkillable", "the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid)
 		}
 	case left.idle:
-		r.warnOnce("idle", "the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace)
+		staying := slices.IndexFunc(readers, func(p process) bool { return !p.zombie })
+		if staying >= 0 {
+			r.warnOnce("idle", "the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[staying].pid, r.o.Grace)
+		}
 		return true
 	case !r.readersWork(readers) && now.Sub(left.since) >= exitWithin:
 		left.idle, left.overdue = true, true

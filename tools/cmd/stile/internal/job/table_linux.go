@@ -191,11 +191,14 @@ func inputOf(pid int) input {
 }
 
 // writesToInputOf reports whether a process has the reader's standard input open for writing. It
-// also reports true if the system hides the writer's files.
+// also reports true if the system hides the writer's files, and somebody has that input open for writing.
 func writesToInputOf(writer, reader int) bool {
 	// The links are compared as text, because a stat of the writer's files could hang on a network file system.
 	target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", reader))
 	if err != nil {
+		return false
+	}
+	if hasInputEnded(reader) {
 		return false
 	}
 	dir := fmt.Sprintf("/proc/%d/fd/", writer)
@@ -211,6 +214,18 @@ func writesToInputOf(writer, reader int) bool {
 		info, err := link.Info() // the mode of the link tells how the file was opened
 		return err == nil && info.Mode()&unix.S_IWUSR != 0
 	})
+}
+
+// hasInputEnded reports whether the pipe of a reader certainly has no writer left.
+func hasInputEnded(reader int) bool {
+	fd, err := unix.Open(fmt.Sprintf("/proc/%d/fd/0", reader), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = unix.Close(fd) }()
+	polled := []unix.PollFd{{Fd: int32(fd)}}
+	_, err = unix.Poll(polled, 0)
+	return err == nil && polled[0].Revents&unix.POLLHUP != 0
 }
 
 // bytesMovedBy returns how much a process has read and written, or 0 if the system hides that.
