@@ -26,7 +26,7 @@ const (
 
 var (
 	errSecretRemoved = errors.New("its cluster secret was removed")
-	errShutOut       = errors.New("this node is shut out")
+	errShutOut       = errors.New("it is not dialed, because the node that reports this is shut out")
 )
 
 // basis is the secret on which a connection rests. Mesh.mu guards it.
