@@ -53,7 +53,7 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 			if peer == "core" {
 				addr = startProxy(t, n.Addr, coreOnly).Addr
 			}
-			before := n.status(t)
+			before := n.idleStatus(t)
 			goroutines, fds := runtime.NumGoroutine(), descriptors(t, os.Getpid())
 
 			holder, err := client.Dial(t.Context(), n.Addr)

@@ -52,6 +52,20 @@ func (n *node) status(t *testing.T) (s status) {
 	return s
 }
 
+// idleStatus is the status of a node that has finished its start. A node opens more files when it stores its first
+// table, and only a grant waits for that.
+func (n *node) idleStatus(t *testing.T) (s status) {
+	t.Helper()
+	c := dial(t, n.Addr)
+	release(t, acquire(t, c, "first"))
+	c.Close()
+	within(t, 10*time.Second, "the first client is gone", func() bool {
+		s = n.status(t)
+		return s.Connections == 0
+	})
+	return s
+}
+
 func descriptors(t *testing.T, pid int) int {
 	t.Helper()
 	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
