@@ -21,7 +21,7 @@ commit.DEADLOCK_AFTER = 0.1
 
 def commit_within(seconds: float) -> contextlib.AbstractContextManager[object]:
     """Shortens the 60 s for which a lock waits for the commit, for the blocks that end meanwhile."""
-    return mock.patch("stile_lock._handle.COMMIT_WITHIN", seconds)
+    return mock.patch("stile_lock._postponed.COMMIT_WITHIN", seconds)
 
 
 def idle_for(seconds: float) -> contextlib.AbstractContextManager[object]:
