@@ -73,6 +73,7 @@ func TestRemovedCAClosesItsConnections(t *testing.T) {
 		forwards[i], webs[i] = fixedAddr(t), fixedAddr(t)
 		return []string{"--listen-forward=" + forwards[i], "--http=" + webs[i]}
 	})
+	c.nodes[0].waitFor("this node is active")
 	c.awaitNoProblem()
 	current, holder := connectWith(t, c.addrs[0], kept, kept), connectWith(t, c.addrs[0], kept, removed)
 	c.await("the first node is active", func() bool { return strings.HasPrefix(current.ask("A probe -1 0.001"), "A probe ") })

@@ -55,9 +55,11 @@ func removeSecret(t *testing.T, mode string) {
 		forwards[i], webs[i] = fixedAddr(t), fixedAddr(t)
 		return []string{"--listen-forward=" + forwards[i], "--http=" + webs[i]}
 	})
-	active := -1
-	c.await("a node is active", func() bool {
-		active = (active + 1) % len(c.nodes)
+	active := 0
+	c.await("the node that stays active grants locks", func() bool {
+		if mode == "quorum" { // in the other modes, a node that starts earlier hands its role to the first one
+			active = (active + 1) % len(c.nodes)
+		}
 		probe := connectAs(t, c.addrs[active], "new")
 		defer probe.reset()
 		probe.send("A probe -1 0.001")
