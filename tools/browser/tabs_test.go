@@ -12,7 +12,8 @@ func TestManyPages(t *testing.T) {
 	acquire(t, connect(t, c, "a"), "door")
 	browser := newBrowser(t)
 	for range 8 {
-		p := open(t, browser, n.Admin)
+		// Without a graphics card, the beating lamps of eight pages keep the processors busy.
+		p := open(t, browser, n.Admin, view(1280, 900, "prefers-reduced-motion", "reduce"))
 		p.shows("#active h2", "is active")
 		p.do(click("input[value=key]"))
 		p.shows("#list .key", "door")
