@@ -267,6 +267,11 @@ class CallInTransactionTest {
     blocker.release();
   }
 
+  private void assertAnotherKeyFails() {
+    assertThatThrownBy(() -> accounts.call("another", () -> null))
+        .isInstanceOf(LeaseLostException.class);
+  }
+
   @Test
   void lossAfterTheMethodFailsLaterCallsAndTheCommit() {
     Runnable work =
@@ -274,6 +279,7 @@ class CallInTransactionTest {
           accounts.deposit();
           lose(lock());
           assertThatThrownBy(accounts::deposit).isInstanceOf(LeaseLostException.class);
+          await().pollInSameThread().untilAsserted(this::assertAnotherKeyFails);
           in(transactions, PROPAGATION_REQUIRES_NEW, () -> {}); // It has not used the lock.
         };
     assertThatThrownBy(() -> inTransaction(work))
