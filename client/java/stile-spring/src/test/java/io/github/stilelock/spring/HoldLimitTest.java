@@ -2,10 +2,12 @@ package io.github.stilelock.spring;
 
 import static io.github.stilelock.spring.Bank.KEY;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatNoException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.LockOptions;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
@@ -19,8 +21,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.junit.jupiter.api.AfterEach;
@@ -41,7 +45,7 @@ import org.springframework.transaction.support.TransactionTemplate;
     properties = "stile.retry-for=60s")
 class HoldLimitTest {
   private static final Duration LIMIT = Duration.ofMillis(500);
-  private static final Duration DEADLOCK = Duration.ofMillis(100);
+  private static final Duration DEADLOCK = Duration.ofMillis(500);
   private static final Duration BEYOND_LIMIT = LIMIT.plusMillis(200);
 
   static class ShortLimit {
@@ -127,6 +131,17 @@ class HoldLimitTest {
   }
 
   @Test
+  void busyTransactionLosesItsLockToARival() {
+    Runnable workOn =
+        () -> {
+          StileLock lock = lock();
+          rival = CompletableFuture.runAsync(this::lock, Thread::startVirtualThread);
+          await().pollInSameThread().until(lock::isLost);
+        };
+    assertThatThrownBy(() -> in(transactions, workOn)).isInstanceOf(LeaseLostException.class);
+  }
+
+  @Test
   void idleTransactionLosesItsLock() {
     Runnable hang =
         () -> {
@@ -185,6 +200,33 @@ class HoldLimitTest {
     client.acquire("a").releaseAfter(BEYOND_LIMIT);
     holdingB(() -> accounts.call("a", () -> null));
     assertThat(server.isHeld("a")).isFalse();
+  }
+
+  private void waitWhileARivalWantsB(String key) {
+    holdingB(() -> {
+      rival =
+          CompletableFuture.runAsync(
+              () -> accounts.call("b", () -> null), Thread::startVirtualThread);
+      return accounts.call(key, () -> null);
+    });
+  }
+
+  @Test
+  void waitInKeyOrderHasNoLimit() throws InterruptedException {
+    client.acquire("c").releaseAfter(BEYOND_LIMIT);
+    assertThatNoException().isThrownBy(() -> waitWhileARivalWantsB("c"));
+  }
+
+  @Test
+  void waitForAKeyThatChangesHandsHasNoLimit() {
+    Executor shortlyAfter = CompletableFuture.delayedExecutor(50, TimeUnit.MILLISECONDS);
+    List<CompletableFuture<Void>> holders =
+        Stream.generate(() -> client.acquireAsync("a", LockOptions.defaults()))
+            .limit(20)
+            .map(grant -> grant.thenAcceptAsync(StileLock::close, shortlyAfter))
+            .toList();
+    assertThatNoException().isThrownBy(() -> waitWhileARivalWantsB("a"));
+    holders.forEach(CompletableFuture::join);
   }
 
   @Test
