@@ -222,6 +222,7 @@ stile_lock._driver.threads.start_helper(lambda: mark(may_end.wait()))
 just_before_fork += [may_end.set, lambda: time.sleep(0.1)]
 fork()
 await_mutex()
+libc.pthread_mutex_lock(mutex)  # the exit frees the mutex, so the thread must have let go of it
 """
     run(ENDING_THREADS + program, "")
 
