@@ -421,9 +421,21 @@ func isGone(name string) step {
 	}
 }
 
+// hasPendingSIGTSTP reports whether a process has got that signal, and has had no processor since.
+func hasPendingSIGTSTP(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, mask, _ := strings.Cut(string(status), "ShdPnd:")
+	var pending uint64
+	_, err := fmt.Sscanf(mask, "%x", &pending)
+	return err == nil && pending&(1<<(syscall.SIGTSTP-1)) != 0
+}
+
 // doesNotRun checks that a process is suspended, or has ended.
 func doesNotRun(name string) step {
 	return func(s *scene) {
+		if hasPendingSIGTSTP(s.pid(name)) { // the shell waits only for its own children to stop
+			suspended(name)(s)
+		}
 		if !stopped(s.pid(name)) && alive(s.pid(name)) {
 			s.t.Errorf("%s runs", name)
 		}
